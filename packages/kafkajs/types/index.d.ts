@@ -42,7 +42,7 @@ export interface KafkaConfig {
   /** Default: INFO. The environment variable KAFKAJS_LOG_LEVEL overrides it. */
   logLevel?: logLevel
   logCreator?: logCreator
-  /** Has no effect: requests always time out. */
+  /** If false, requests still time out, but not before 30 s. */
   enforceRequestTimeout?: boolean
   /** Has no effect: a connection re-authenticates after about 90 % of its session. */
   reauthenticationThreshold?: number
@@ -300,7 +300,7 @@ interface ClusterConfig {
   allowAutoTopicCreation?: boolean
   /** The age after which metadata is refreshed. Default: 300,000. */
   metadataMaxAge?: number
-  /** Has no effect: with the default `acks`, the order of records does not depend on it. */
+  /** The limit for each connection. The order of records does not depend on it. */
   maxInFlightRequests?: number
 }
 

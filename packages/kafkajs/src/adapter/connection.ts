@@ -5,9 +5,11 @@ import { type Client, type ClientEvent, type ClientOptions, openClient, type Req
 import { DisposedError } from '@ottla/client/errors'
 import { clientOptions } from '@ottla/nestjs/kafkajs-options'
 import type { KafkaConfig, Logger, RetryOptions } from '../../types/index.js'
+import { newCompress } from './codecs.ts'
 import { check, checkArray, checkName } from './error-mapping.ts'
 import { KafkaJSConnectionError } from './errors.ts'
 import { Events, type Role } from './events.ts'
+import { QueueSizes } from './queue-sizes.ts'
 import { RetryPolicy } from './retry-policy.ts'
 import { checkSasl, nodeTlsOptions, saslOptions } from './security.ts'
 
@@ -17,31 +19,29 @@ export interface ConnectionOptions {
   readonly logger: Logger
   readonly retry: RetryOptions | undefined
   readonly metadataMaxAge?: number | undefined
-}
-
-/** Receives what the client reports. */
-export interface Observer {
-  onRequest(report: RequestReport): void
-  onEvent(event: ClientEvent): void
+  readonly maxInFlightRequests?: number | undefined
 }
 
 const NAMESPACES = { producer: 'Producer', consumer: 'Consumer', admin: 'Admin' }
 /** The client gives each of several brokers a third of its timeout, whereas `connectionTimeout` applies to each broker. */
 const TIMEOUT_SHARES = 3
+/** The client's own limit for each connection, which `maxInFlightRequests` can only lower. */
+const REQUESTS_IN_FLIGHT_MAX = 100
+const REQUEST_TIMEOUT_MS = 30_000
 
 export class Connection {
   readonly logger: Logger
   readonly events: Events
   readonly retry: RetryPolicy
   readonly requestTimeoutMs: number
-  observer: Observer | null = null
+  readonly queueSizes: QueueSizes
+  observer: ((report: RequestReport) => void) | null = null
   readonly #options: ConnectionOptions
   readonly #clientId: string
   #opening: Promise<Client> | null = null
   #current: Client | null = null
   #closing = new AbortController()
-  /** The brokers for which requests are queued, with the last reported count. */
-  readonly #queueSizes = new Map<string, number>()
+  readonly #inFlightMax: number
 
   constructor(options: ConnectionOptions) {
     const { role, config, logger, retry } = options
@@ -50,7 +50,11 @@ export class Connection {
     this.logger = logger.namespace(NAMESPACES[role])
     this.events = new Events(role, this.logger)
     this.retry = new RetryPolicy({ ...config.retry, ...retry })
-    this.requestTimeoutMs = config.requestTimeout ?? 30_000
+    // Without any timeout, a dead connection would stall its records forever.
+    const leastMs = config.enforceRequestTimeout === false ? REQUEST_TIMEOUT_MS : 0
+    this.requestTimeoutMs = Math.max(leastMs, config.requestTimeout || REQUEST_TIMEOUT_MS)
+    this.#inFlightMax = Math.ceil(Number(options.maxInFlightRequests)) || Number.POSITIVE_INFINITY
+    this.queueSizes = new QueueSizes(this.events, { clientId: this.#clientId, inFlightMax: this.#inFlightMax })
   }
 
   /** The client, or null unless it is open. */
@@ -75,13 +79,18 @@ export class Connection {
   }
 
   async disconnect(): Promise<void> {
+    await this.close(new DisposedError(this.#options.role))
+    this.events.emit('DISCONNECT')
+  }
+
+  /** Ends all requests and their retries. The next call of `client` opens another client. */
+  async close(reason: Error): Promise<void> {
     const opening = this.#opening
     this.#opening = null
     this.#current = null
-    this.#closing.abort(new DisposedError(this.#options.role))
+    this.#closing.abort(reason)
     this.#closing = new AbortController()
     await (await opening?.catch(() => null))?.[Symbol.asyncDispose]()
-    this.events.emit('DISCONNECT')
   }
 
   /** The members that producers, consumers and admin clients have in common. */
@@ -116,6 +125,9 @@ export class Connection {
       ...(ssl ? { ssl: { nodeOptions: nodeTlsOptions(ssl) } } : {}),
       ...(sasl ? saslOptions(sasl, logger) : {}),
       ...(metadataMaxAge === undefined ? {} : { metadataAgeMsMax: metadataMaxAge }),
+      ...(this.#inFlightMax < REQUESTS_IN_FLIGHT_MAX ? { requestsInFlightMax: this.#inFlightMax } : {}),
+      adminRequestTimeoutMs: this.requestTimeoutMs,
+      ports: { newCompress },
       findBrokers: () => bootstrapOf(config),
       clientId: this.#clientId,
       onEvent: (event) => this.#onEvent(event),
@@ -123,22 +135,16 @@ export class Connection {
     }
   }
 
-  #onEvent(event: ClientEvent): void {
-    this.observer?.onEvent(event)
-    const { type, level, message } = event
+  #onEvent({ type, level, message }: ClientEvent): void {
     if (type === 'send-repeated') return
     this.logger[type === 'connection-failed' ? 'error' : level === 'info' ? 'debug' : level](message, { event: type })
   }
 
   #onRequest(report: RequestReport): void {
-    this.observer?.onRequest(report)
-    const { stage, broker, apiKey, apiName, apiVersion, correlationId, waitingCount: queueSize } = report
+    this.observer?.(report)
+    const { stage, broker, apiKey, apiName, apiVersion, correlationId, waitingCount } = report
     const clientId = this.#clientId
-    if (queueSize !== (this.#queueSizes.get(broker) ?? 0)) {
-      if (queueSize === 0) this.#queueSizes.delete(broker)
-      else this.#queueSizes.set(broker, queueSize)
-      this.events.emit('REQUEST_QUEUE_SIZE', { broker, clientId, queueSize })
-    }
+    this.queueSizes.setRequests(broker, waitingCount)
     const key = stage === 'timed-out' ? 'REQUEST_TIMEOUT' : 'REQUEST'
     if (stage === 'sent' || !this.events.has(key)) return
     const [duration, pendingDuration] = [Math.round(report.durationMs), Math.round(report.queuedMs)]

@@ -1,5 +1,4 @@
-/** The exported enumerations, whose values are those of the Kafka protocol, and the table of codecs. */
-import { type Compression, compress, DECOMPRESSED_BYTES_MAX, decompress } from '@ottla/protocol/records'
+/** The exported enumerations, whose values are those of the Kafka protocol. */
 
 /** Numbers the names from 0. */
 function numbered<Name extends string>(...names: Name[]): Record<Name, number> {
@@ -47,21 +46,3 @@ export const AclOperationTypes = numbered(
 /** The offsets that stand for the beginning and the end of a partition. */
 export const BEGINNING = -2
 export const END = -1
-
-/**
- * Programs register codecs here, because kafkajs has only gzip. The client always uses its own: brokers decompress each batch to validate
- * it, so a registered codec cannot have had another format.
- */
-export const CompressionCodecs: Record<number, () => unknown> = {
-  1: builtIn('gzip'),
-  2: builtIn('snappy'),
-  3: builtIn('lz4'),
-  4: builtIn('zstd'),
-}
-
-function builtIn(codec: Compression) {
-  return () => ({
-    compress: async ({ buffer }: { buffer: Buffer }) => compress(codec, buffer),
-    decompress: async (bytes: Buffer) => decompress(codec, bytes, { maxBytes: DECOMPRESSED_BYTES_MAX }),
-  })
-}

@@ -1,9 +1,9 @@
 /** The exports of the package. */
+export { CompressionCodecs } from './codecs.ts'
 export {
   AclOperationTypes,
   AclPermissionTypes,
   AclResourceTypes,
-  CompressionCodecs,
   CompressionTypes,
   ConfigResourceTypes,
   ConfigSource,

@@ -26,9 +26,9 @@ export class Kafka {
   }
 
   producer(config: Api.ProducerConfig = {}): Api.Producer {
-    const { retry, metadataMaxAge } = config
+    const { retry, metadataMaxAge, maxInFlightRequests } = config
     return createProducer(
-      new Connection({ ...this[STATE], role: 'producer', retry, metadataMaxAge }),
+      new Connection({ ...this[STATE], role: 'producer', retry, metadataMaxAge, maxInFlightRequests }),
       config,
       (groupId, offsets) => {
         for (const listener of this[STATE].commitListeners) listener(groupId, offsets)
@@ -38,9 +38,9 @@ export class Kafka {
 
   consumer(config = {} as Api.ConsumerConfig): Api.Consumer {
     // Without its own `retry`, a consumer has five retries, whatever the number in the options of `Kafka` is.
-    const { retry = { retries: 5 }, metadataMaxAge } = config
+    const { retry = { retries: 5 }, metadataMaxAge, maxInFlightRequests } = config
     return createConsumer(
-      new Connection({ ...this[STATE], role: 'consumer', retry, metadataMaxAge }),
+      new Connection({ ...this[STATE], role: 'consumer', retry, metadataMaxAge, maxInFlightRequests }),
       config,
       this[STATE].commitListeners,
     )

@@ -167,6 +167,45 @@ test('a seek backwards is not lost if the consumer stops before it is applied', 
   assert.deepEqual(await stage.committed(), ['1'])
 })
 
+test('a batch whose handler returns early because of a seek is not resolved as a whole', async () => {
+  await using stage = stageOf('stale')
+  await stage.filled(5)
+  const consumer = await stage.subscribed()
+  const stops = recorded(consumer, 'STOP')
+  await consumer.run({
+    async eachBatch({ batch, resolveOffset, isStale }) {
+      for (const { offset } of batch.messages) {
+        if (isStale()) break
+        resolveOffset(offset)
+        consumer.seek({ topic: stage.name, partition: 0, offset: '-2' })
+        void consumer.stop()
+      }
+    },
+  })
+  await until(() => stops.length === 1)
+  assert.deepEqual(await stage.committed(), ['1'])
+})
+
+test('a recreated topic is read from its beginning, whatever the other subscriptions say', async () => {
+  await using stage = stageOf('recreated')
+  const { admin } = stage
+  await stage.topic()
+  const topic = await stage.topic(1, 'recreated-latest')
+  const send = async (value: string) => await (await stage.producer()).send({ topic, messages: [{ value }] })
+  const consumer = await stage.subscribed()
+  await consumer.subscribe({ topic })
+  const values = await valuesRead(consumer)
+  await send('old')
+  await until(() => values.includes('old'))
+  // The pause keeps the consumer from noticing the new topic while it is empty.
+  consumer.pause([{ topic }])
+  await admin.deleteTopics({ topics: [topic] })
+  await stage.topic(1, topic)
+  await send('new')
+  consumer.resume([{ topic }])
+  await until(() => values.includes('new'))
+})
+
 test('a consumer that starts at the end and never commits does not repeat its messages after a crash', async () => {
   await using stage = stageOf('never-commits')
   const producer = await stage.filled(1)

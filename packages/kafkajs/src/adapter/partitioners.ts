@@ -2,7 +2,7 @@
 import { systemRandom } from '@ottla/base'
 import type { TopicMetadata } from '@ottla/client'
 import { legacyPartitionForKey } from '@ottla/client/producer'
-import { errorCode } from '@ottla/protocol'
+import { type ErrorName, errorCode } from '@ottla/protocol'
 import { partitionForKey } from '@ottla/protocol/records'
 import type { ICustomPartitioner, PartitionMetadata } from '../../types/index.js'
 
@@ -33,12 +33,12 @@ function partitionerWith(byKey: (key: Buffer, partitionCount: number) => number)
 }
 
 export function partitionMetadataOf(topic: TopicMetadata | undefined): PartitionMetadata[] {
-  return (topic?.partitions ?? []).map(({ partition, leaderId, replicas, isr, offlineReplicas }) => ({
-    partitionErrorCode: errorCode(leaderId < 0 ? 'LEADER_NOT_AVAILABLE' : 'NONE'),
-    partitionId: partition,
-    leader: leaderId,
-    replicas: [...replicas],
-    isr: [...isr],
-    offlineReplicas: [...offlineReplicas],
-  }))
+  return (topic?.partitions ?? []).map((row) =>
+    partitionMetadata(row, row.leaderId < 0 ? 'LEADER_NOT_AVAILABLE' : 'NONE'),
+  )
+}
+
+export function partitionMetadata(row: TopicMetadata['partitions'][number], error: ErrorName): PartitionMetadata {
+  const lists = { replicas: [...row.replicas], isr: [...row.isr], offlineReplicas: [...row.offlineReplicas] }
+  return { partitionErrorCode: errorCode(error), partitionId: row.partition, leader: row.leaderId, ...lists }
 }

@@ -7,8 +7,8 @@ import { systemTimers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { Producer, type ProducerOptions } from '@ottla/client/producer'
 import { producerOptions } from '@ottla/nestjs/kafkajs-options'
-import { codecOf } from '@ottla/protocol/records'
 import type * as Api from '../../types/index.js'
+import { parseCompression } from './codecs.ts'
 import type { Connection } from './connection.ts'
 import { check } from './error-mapping.ts'
 import { KafkaJSError } from './errors.ts'
@@ -80,12 +80,13 @@ class Producers {
     checkBatch(batch, { isIdempotent: this.#config.idempotent ?? false })
     const { acks = -1, topicMessages = [] } = batch
     const client = this.#connected()
-    const id = batch.compression ?? 0
-    const target = getOrInsert(this.#producers, 3 * id + acks, () => {
-      const compression = codecOf(id)
-      check(compression !== undefined, `Invalid compression ${id}: use one of CompressionTypes`)
-      return this.#newProducer(client, { acks: acks === -1 ? 'all' : (acks as 0 | 1), compression })
-    })
+    const { compression } = batch
+    const target = getOrInsert(this.#producers, 3 * (compression ?? 0) + acks, () =>
+      this.#newProducer(client, {
+        acks: acks === -1 ? 'all' : (acks as 0 | 1),
+        compression: parseCompression(compression),
+      }),
+    )
     this.#sendingCount++
     try {
       const stored = await this.#sends.send(topicMessages, { client, target })

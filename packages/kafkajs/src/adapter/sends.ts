@@ -1,6 +1,6 @@
 /** Turns the `send` and `sendBatch` calls of one producer into calls of the client: checks, partitions, results and errors. */
 import { getOrInsert } from '@ottla/base'
-import type { Client, TopicMetadata } from '@ottla/client'
+import { addressText, type Client, type TopicMetadata } from '@ottla/client'
 import { DeliveryTimeoutError } from '@ottla/client/errors'
 import type { Producer, ProducerOptions, ProducerRecord } from '@ottla/client/producer'
 import { recordFor } from '@ottla/nestjs/messages'
@@ -101,14 +101,24 @@ export class Sends {
     for (const message of messages) {
       const chosen = this.#partitioner({ topic: name, partitionMetadata, message })
       const partition = Number.isInteger(chosen) ? chosen : parsePartition(chosen)
-      const record = recordFor(partition, message)
+      const record = recordFor(partition, hasEmptyTimestamp(message) ? { ...message, timestamp: null } : message)
       if (firsts.has(partition)) others.push(record)
       else firsts.set(partition, record)
     }
-    if (messages.length === 1) return [this.#resultOf(await target.send(name, firsts.values().next().value!))]
+    const { queueSizes } = this.#connection
+    if (messages.length === 1 && !queueSizes.countsSends)
+      return [this.#resultOf(await target.send(name, firsts.values().next().value!))]
     const sent = Promise.all(Array.from(firsts.values(), (record) => target.send(name, record)))
-    const [stored] = await Promise.all([sent, target.sendBatch(name, others)])
+    const outcome = Promise.all([sent, target.sendBatch(name, others)])
+    if (queueSizes.countsSends)
+      for (const broker of this.#leadersOf(topic, firsts.keys())) queueSizes.addSend(broker, outcome)
+    const [stored] = await outcome
     return stored.map((one) => this.#resultOf(one)).sort((a, b) => a.partition - b.partition)
+  }
+
+  #leadersOf(topic: TopicMetadata, partitions: Iterable<number>): string[] {
+    const ids = new Set(Array.from(partitions, (partition) => topic.partitions[partition]?.leaderId ?? -1))
+    return [...ids].flatMap((id) => this.#connection.current?.connections.brokers.get(id) ?? []).map(addressText)
   }
 
   #resultOf({ topic, partition, offset, logAppendTimeMs }: Awaited<ReturnType<Target['send']>>): RecordMetadata {
@@ -144,9 +154,23 @@ export function checkBatch(
   for (const { topic, messages } of topicMessages) {
     if (typeof topic !== 'string' || topic === '') checkName(topic, 'topic')
     if (!Array.isArray(messages)) checkArray(messages, 'messages')
-    if (messages.some(({ value }) => value === undefined))
-      throw new KafkaJSNonRetriableError(
-        `Cannot send a message without a value to "${topic}": pass null for a tombstone`,
-      )
+    for (const message of messages) checkMessage(message, topic)
   }
+}
+
+function checkMessage({ key, value, headers }: Message, topic: string): void {
+  if (value === undefined)
+    throw new KafkaJSNonRetriableError(`Cannot send a message without a value to "${topic}": pass null for a tombstone`)
+  if (isObject(key) || isObject(value) || (headers != null && Object.values(headers).flat().some(isObject)))
+    throw new TypeError(`Cannot send an object to "${topic}": keys, values and headers must be strings or Buffers`)
+}
+
+/** Such a value would be stored as "[object Object]". */
+function isObject(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && !ArrayBuffer.isView(value)
+}
+
+/** An empty string or the number 0 stands for the current time. As 1970, retention would delete the message at once. */
+function hasEmptyTimestamp({ timestamp }: Message): boolean {
+  return timestamp !== undefined && !timestamp
 }

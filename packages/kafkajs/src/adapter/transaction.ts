@@ -5,6 +5,7 @@ import type { NewOffset } from '@ottla/client/consumer'
 import { DeliveryTimeoutError } from '@ottla/client/errors'
 import type { Producer, Transaction } from '@ottla/client/producer'
 import type * as Api from '../../types/index.js'
+import { parseCompression } from './codecs.ts'
 import { check, checkName } from './error-mapping.ts'
 import { parseTopicOffsets } from './offset-lists.ts'
 import { checkBatch, type Sends } from './sends.ts'
@@ -33,6 +34,7 @@ export async function beginTransaction(producer: Producer, options: TransactionO
 }
 
 class OpenTransaction {
+  readonly #producer: Producer
   readonly #options: TransactionOptions
   readonly #begun = deferred<void>()
   readonly #decision = deferred<void>()
@@ -44,6 +46,7 @@ class OpenTransaction {
   #state: 'active' | 'ended' | 'rolled-back' = 'active'
 
   constructor(producer: Producer, options: TransactionOptions) {
+    this.#producer = producer
     this.#options = options
     const act = async (transaction: Transaction): Promise<void> => {
       this.#target = transaction
@@ -66,7 +69,19 @@ class OpenTransaction {
     this.#checkActive()
     checkBatch(batch, { isIdempotent: true })
     const { sends, client } = this.#options
-    const sending = sends.send(batch.topicMessages ?? [], { client, target: this.#target })
+    const codec = parseCompression(batch.compression)
+    // The codec is set only when the records are written, because other sends may overtake this one while it looks up its topic.
+    const target = (): Transaction => {
+      this.#producer.setCompression(codec)
+      return this.#target
+    }
+    const sending = sends.send(batch.topicMessages ?? [], {
+      client,
+      target: {
+        send: (topic, record) => target().send(topic, record),
+        sendBatch: (topic, records) => target().sendBatch(topic, records),
+      },
+    })
     this.#unfinished.add(sending)
     const stored = await sending
     this.#unfinished.delete(sending)

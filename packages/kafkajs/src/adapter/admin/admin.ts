@@ -1,8 +1,8 @@
 /** The admin client. Each operation is a function of the client, which this file connects, retries and converts the errors of. */
-import type { Client } from '@ottla/client'
+import { type Client, unlessAborted } from '@ottla/client'
 import type * as Api from '../../../types/index.js'
 import type { Connection } from '../connection.ts'
-import { KafkaJSConnectionError, KafkaJSProtocolError } from '../errors.ts'
+import { KafkaJSConnectionError, KafkaJSProtocolError, KafkaJSRequestTimeoutError } from '../errors.ts'
 import { createAcls, deleteAcls, describeAcls } from './acls.ts'
 import { alterConfigs, describeConfigs } from './configs.ts'
 import * as groups from './groups.ts'
@@ -10,13 +10,23 @@ import * as topics from './topics.ts'
 
 type Operation<Args extends unknown[], Result> = (client: Client, ...args: Args) => Promise<Result>
 
+/** After a timeout of these requests, the client tries another broker. */
+const CONNECTING = /^(ApiVersions|Sasl)/
+
 export function createAdmin(connection: Connection): Api.Admin {
+  // A timeout fails the calls in progress. The client is closed, because it would otherwise repeat their changes after they have failed.
+  connection.observer = ({ stage, apiName, broker, correlationId }) => {
+    if (stage !== 'timed-out' || connection.current === null || CONNECTING.test(apiName)) return
+    const message = `No response to ${apiName} from ${broker} in ${connection.requestTimeoutMs} ms`
+    void connection.close(new KafkaJSRequestTimeoutError(message, { broker, correlationId }))
+  }
   const retrying =
     (canRetry: (error: unknown) => boolean) =>
     <Args extends unknown[], Result>(operation: Operation<Args, Result>) =>
     async (...args: Args): Promise<Result> => {
+      const { retry, closing: signal } = connection
       const client = await connection.client()
-      return await connection.retry.run(() => operation(client, ...args), { canRetry, signal: connection.closing })
+      return await retry.run(() => unlessAborted(operation(client, ...args), signal), { canRetry, signal })
     }
   const isUnsent = (error: unknown): boolean =>
     error instanceof KafkaJSConnectionError && error.name === 'KafkaJSConnectionError'

@@ -1,7 +1,7 @@
 /** The admin operations on the cluster, topics and partitions. */
 import { type Client, listOffsets, type OffsetSpec, retryRequest } from '@ottla/client'
 import * as admin from '@ottla/client/admin'
-import { errorCode, ProtocolError } from '@ottla/protocol'
+import { ProtocolError } from '@ottla/protocol'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
 import type * as Api from '../../../types/index.js'
 import { BEGINNING, END } from '../constants.ts'
@@ -14,6 +14,7 @@ import {
   KafkaJSDeleteTopicRecordsError,
 } from '../errors.ts'
 import { byTopic, parseTopicOffsets, partitionOffset } from '../offset-lists.ts'
+import { partitionMetadata } from '../partitioners.ts'
 import { checkEntries, checkIds, checkOutcomes, checkTopics, codesOf, TIMEOUT_MS } from './outcomes.ts'
 
 export type ArgumentOf<Name extends keyof Api.Admin> = Api.Admin[Name] extends (first: infer First) => unknown
@@ -39,7 +40,11 @@ export async function fetchMetadata(client: Client, names: readonly string[]): P
     .sort((a, b) => (order.get(a.name) ?? 0) - (order.get(b.name) ?? 0))
     .map(({ name, error, partitions }) => {
       if (error !== null) throw error
-      return { topicErrorCode: 0, topic: name, partitionMetadata: partitions.map(partitionMetadata) }
+      return {
+        topicErrorCode: 0,
+        topic: name,
+        partitionMetadata: partitions.map((row) => partitionMetadata({ ...row, leaderId: row.leader }, row.error)),
+      }
     })
   const brokers = Array.from(client.connections.brokers.values(), ({ nodeId, host, port, rack }) => ({
     nodeId,
@@ -48,18 +53,6 @@ export async function fetchMetadata(client: Client, names: readonly string[]): P
     rack: rack as string,
   }))
   return { brokers, topicMetadata }
-}
-
-function partitionMetadata({
-  error,
-  partition,
-  leader,
-  replicas,
-  isr,
-  offlineReplicas,
-}: admin.TopicPartition): Api.PartitionMetadata {
-  const lists = { replicas: [...replicas], isr: [...isr], offlineReplicas: [...offlineReplicas] }
-  return { partitionErrorCode: errorCode(error), partitionId: partition, leader, ...lists }
 }
 
 export async function fetchTopicMetadata(client: Client, { topics = [] }: { topics?: string[] } = {}) {

@@ -1,26 +1,51 @@
 /** The batch that a handler receives, with its messages in kafkajs's form. */
 import type { FetchedBatch } from '@ottla/client/consumer'
 import { headersByName } from '@ottla/nestjs/messages'
-import { isControl, isLogAppendTime, isTransactional, RecordReader, readBatchHeader } from '@ottla/protocol/records'
+import {
+  batchAttributes,
+  batchLastOffset,
+  isControl,
+  isLogAppendTime,
+  isTransactional,
+  RecordReader,
+  readBatchHeader,
+  withBatchOffsets,
+} from '@ottla/protocol/records'
 import type * as Api from '../../../types/index.js'
+import { throughRegistered } from '../codecs.ts'
 
 export class Batch implements Api.Batch {
   readonly topic: string
   readonly partition: number
   readonly highWatermark: string
   readonly fetchedOffset: string
-  readonly messages: Api.KafkaMessage[] = []
+  readonly messages: Api.KafkaMessage[]
   // Not #private, because programs wrap batches in proxies and copy them with their prototype.
   private readonly first: number
   private readonly last: number
 
-  /** Throws if the records cannot be decoded. */
-  constructor(fetched: FetchedBatch) {
+  /** Rejects if the records cannot be decoded. */
+  static async of(fetched: FetchedBatch): Promise<Batch> {
+    const messages: Api.KafkaMessage[] = []
+    const { fromOffset } = fetched
+    for (const part of fetched.parts) {
+      if (isControl(batchAttributes(part, 0)) || batchLastOffset(part, 0) < fromOffset) continue
+      const decompressing = throughRegistered(part)
+      try {
+        decodeInto(messages, { bytes: decompressing === null ? part : await decompressing, fromOffset })
+      } catch (error) {
+        throw withBatchOffsets(error, part, fetched)
+      }
+    }
+    return new Batch(fetched, messages)
+  }
+
+  private constructor(fetched: FetchedBatch, messages: Api.KafkaMessage[]) {
     this.topic = fetched.topic
     this.partition = fetched.partition
     this.highWatermark = `${fetched.highWatermark}`
     this.fetchedOffset = `${fetched.fromOffset}`
-    for (const bytes of fetched.parts) decodeInto(this.messages, { bytes, fromOffset: fetched.fromOffset })
+    this.messages = messages
     this.first = Number(this.messages[0]?.offset ?? fetched.fromOffset)
     this.last = fetched.nextOffset - 1
   }
@@ -49,7 +74,6 @@ export class Batch implements Api.Batch {
 
 function decodeInto(messages: Api.KafkaMessage[], { bytes, fromOffset }: { bytes: Buffer; fromOffset: number }): void {
   const header = readBatchHeader(bytes, 0)
-  if (isControl(header.attributes) || header.lastOffset < fromOffset) return
   const batchContext = {
     firstOffset: `${header.baseOffset}`,
     firstTimestamp: `${header.baseTimestampMs}`,

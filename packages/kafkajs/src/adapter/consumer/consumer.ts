@@ -216,7 +216,7 @@ class Consumer {
         crash,
         setPaused: (...args) => this.#setPaused(...args),
       })
-      connection.observer = attempt.member
+      connection.observer = (report) => attempt.member?.onRequest(report)
       this.#commitListeners.add(this.#onCommitted)
       await attempt.member.start()
     } catch (error) {

@@ -19,14 +19,16 @@ import { Batch } from './batch.ts'
 import type { Selection } from './controls.ts'
 import { callEachBatch, callEachMessage, type HandlerHost } from './handlers.ts'
 import { OwnedOffsets, type OwnedPartition } from './owned-offsets.ts'
+import { continuationOf } from './progress.ts'
 import type { Session } from './settings.ts'
 
 export interface GenerationOptions {
   readonly identity: MemberIdentity
   readonly rejoin: () => void
   readonly crash: (error: unknown) => void
-  /** Changes the pauses of the current generation, because a handler may resume its partition after a rebalance. */
+  /** Changes the pauses of the running consumer, because a handler may resume its partition after a restart. */
   readonly setPaused: (selection: Selection, isPaused: boolean) => void
+  readonly newest: () => Generation
 }
 
 export class Generation implements HandlerHost {
@@ -54,13 +56,16 @@ export class Generation implements HandlerHost {
     this.offsets = new OwnedOffsets(session, { identity: options.identity, onSuperseded })
     this.#fetcher = new Fetcher(session.client, {
       ...session.settings.fetch,
-      // If only some topics are read from their beginning, the member seeks the others to their end after a reset.
-      onOutOfRange: session.topics.values().some(Boolean) ? 'beginning' : 'end',
+      reportsProgress: true,
       rewindsRecreated: true,
       showsControl: true,
       topicTimeoutMs: Number.POSITIVE_INFINITY,
     })
     this.share = this.#fetcher.share
+  }
+
+  get newest(): HandlerHost {
+    return this.#options.newest()
   }
 
   /** Starts reading the partitions that `offsets` has loaded. */
@@ -98,7 +103,9 @@ export class Generation implements HandlerHost {
   }
 
   /** A handler may resolve an offset after it has returned. The partition then continues from there. */
-  resolve(owned: OwnedPartition, nextOffset: number): void {
+  resolve(key: string, nextOffset: number): void {
+    const owned = this.offsets.partitions.get(key)
+    if (owned === undefined) return
     if (owned.silentSeconds !== null) owned.silentSeconds = 0
     else if (this.ending === null && nextOffset !== owned.resolved) this.#fetcher.moveTo(owned.position, nextOffset)
     owned.resolved = nextOffset
@@ -113,8 +120,21 @@ export class Generation implements HandlerHost {
         continue
       }
       const first = this.#fetcher.poll()
-      if (first === undefined) await this.#fetcher.changed({ signal })
-      else this.#run(this.offsets.partitions.get(partitionKey(first))!, first)
+      if (first !== undefined) this.#run(this.offsets.partitions.get(partitionKey(first))!, first)
+      else {
+        this.#followResets()
+        await this.#fetcher.changed({ signal })
+      }
+    }
+  }
+
+  /** An offset beyond the end of the log must not stay committed. Once the log has grown past it, a restart would skip records. */
+  #followResets(): void {
+    for (const owned of this.offsets.partitions.values()) {
+      const { position } = owned
+      if (position.offset >= owned.resolved || owned.isBusy || this.#fetcher.holds(position)) continue
+      this.session.controls.seek(position)
+      this.#steer(owned)
     }
   }
 
@@ -157,7 +177,8 @@ export class Generation implements HandlerHost {
         await listOffsets(client, [query], { isolation: settings.fetch.isolation, signal: this.#ended.signal })
       )[0]!.offset
     }
-    if (controls.seeks.get(key) === target) controls.seeks.delete(key)
+    if (controls.seeks.get(key) !== target) return
+    controls.seeks.delete(key)
     this.#fetcher.moveTo(position, offset)
     owned.resolved = offset
     await this.offsets.autoCommit()
@@ -165,21 +186,19 @@ export class Generation implements HandlerHost {
 
   async #process(owned: OwnedPartition, first: FetchedBatch): Promise<void> {
     const fetcher = this.#fetcher
-    const recordsMax = (this.session.settings.fetch.partitionBytesMax * first.recordCount) / first.sizeBytes
-    const fetched = fetcher.join(first, recordsMax)
+    const { controls, settings } = this.session
+    const fetched = fetcher.join(first, Number.POSITIVE_INFINITY, { bytesMax: settings.fetch.partitionBytesMax })
     fetcher.memory.keep(fetched)
+    const batch = await Batch.of(fetched)
     // The position differs from the resolved offset after aborted records, or after a reset.
     owned.resolved = fetched.fromOffset
-    const isWanted =
-      this.ending === null && !this.session.controls.seeks.has(owned.key) && !this.session.controls.isPaused(owned)
-    const failure = isWanted ? await this.#deliver(owned, new Batch(fetched)) : null
+    const isWanted = this.ending === null && !controls.seeks.has(owned.key) && !controls.isPaused(owned)
+    const failure = isWanted ? await this.#deliver(owned, batch) : null
     const { resolved } = owned
     if (resolved > fetched.fromOffset) owned.failures = 0
-    // A batch without any progress is fetched again, so that it neither starves other partitions nor hides newer records.
-    const isUntouched = resolved === fetched.fromOffset && failure === null && !this.session.controls.isPaused(owned)
-    if (isUntouched || resolved < fetched.fromOffset || resolved > fetched.nextOffset)
-      fetcher.moveTo(owned.position, resolved)
-    else if (resolved < fetched.nextOffset) fetcher.putBack(fetched.startingAt(resolved))
+    const next = continuationOf(resolved, fetched, { isInterrupted: failure !== null || controls.isPaused(owned) })
+    if (next === 'fetch') fetcher.moveTo(owned.position, resolved)
+    else if (next === 'rest') fetcher.putBack(fetched.startingAt(resolved))
     await this.offsets.autoCommit()
     if (failure !== null && this.ending === null) await this.#backOff(owned, failure.error)
     await this.share.next()

@@ -6,6 +6,7 @@ import { mappedError, parseOffset, protocolError } from '../error-mapping.ts'
 import { byTopic, parseTopicOffsets, processedOffset } from '../offset-lists.ts'
 import type { Batch } from './batch.ts'
 import type { OwnedOffsets, OwnedPartition } from './owned-offsets.ts'
+import { offsetAfter } from './progress.ts'
 import type { Session } from './settings.ts'
 
 /** What handlers need from their generation. */
@@ -15,8 +16,10 @@ export interface HandlerHost {
   readonly share: EventLoopShare
   /** Why the generation has ended, or null while it runs. */
   readonly ending: 'rebalance' | 'stop' | null
+  /** The member's newest generation. Programs keep the functions of a handler, and call them after a rebalance. */
+  readonly newest: HandlerHost
   setPaused(owned: OwnedPartition, isPaused: boolean): void
-  resolve(owned: OwnedPartition, nextOffset: number): void
+  resolve(key: string, nextOffset: number): void
 }
 
 interface Call {
@@ -45,33 +48,30 @@ export async function callEachMessage(eachMessage: EachMessageHandler, { host, o
 }
 
 export async function callEachBatch(eachBatch: EachBatchHandler, { host, owned, batch }: Call): Promise<void> {
-  const { offsets } = host
   const { controls, config } = host.session
-  const lastMessageOffset = Number(batch.messages.at(-1)!.offset)
-  const endOffset = Number(batch.lastOffset()) + 1
-  let hasSeenStop = false
+  const ends = { lastMessageOffset: Number(batch.messages.at(-1)!.offset), nextOffset: Number(batch.lastOffset()) + 1 }
+  // A handler that has seen a stop or a seek may have returned early, so only what it has resolved itself counts as processed.
+  let mayHaveLeft = false
+  const noted = (isToLeave: boolean): boolean => {
+    mayHaveLeft ||= isToLeave
+    return isToLeave
+  }
   await eachBatch({
     ...handlerControls(host, owned),
     batch,
-    resolveOffset(given) {
-      const offset = parseOffset(given, { least: -1 })
-      host.resolve(owned, offset === lastMessageOffset ? endOffset : offset + 1)
-    },
-    uncommittedOffsets: () => ({ topics: byTopic(offsets.uncommitted(), processedOffset) }),
+    resolveOffset: (offset) => host.newest.resolve(owned.key, offsetAfter(parseOffset(offset, { least: -1 }), ends)),
+    uncommittedOffsets: () => ({ topics: byTopic(host.newest.offsets.uncommitted(), processedOffset) }),
     async commitOffsetsIfNecessary(given) {
+      const { offsets } = host.newest
       if (!given && !offsets.isCommitDue) return
       await offsets.commit(given?.topics && parseTopicOffsets(given.topics)).catch((error: unknown) => {
         throw mappedError(error)
       })
     },
-    isStale: () => controls.seeks.has(owned.key),
-    isRunning() {
-      hasSeenStop ||= host.ending === 'stop'
-      return host.ending !== 'stop'
-    },
+    isStale: () => noted(controls.seeks.has(owned.key)),
+    isRunning: () => !noted(host.newest.ending === 'stop'),
   })
-  // A handler that has seen the consumer stop may have returned early, so only what it has resolved itself counts as processed.
-  if (config.eachBatchAutoResolve !== false && !hasSeenStop) owned.resolved = endOffset
+  if (config.eachBatchAutoResolve !== false && !mayHaveLeft) owned.resolved = ends.nextOffset
 }
 
 function handlerControls(host: HandlerHost, owned: OwnedPartition) {
@@ -80,7 +80,8 @@ function handlerControls(host: HandlerHost, owned: OwnedPartition) {
     async heartbeat(): Promise<void> {
       if (owned.silentSeconds !== null) owned.silentSeconds = 0
       await host.share.next()
-      if (host.ending === 'rebalance') throw protocolError(new ProtocolError('REBALANCE_IN_PROGRESS'))
+      if (host.ending === 'rebalance' && owned.silentSeconds !== null)
+        throw protocolError(new ProtocolError('REBALANCE_IN_PROGRESS'))
     },
     pause(): () => void {
       host.setPaused(owned, true)

@@ -4,11 +4,9 @@
  */
 import { deferred } from '@ottla/base'
 import { pause, systemClock, systemTimers } from '@ottla/base/time'
-import { type ClientEvent, isRetriable, type RequestReport } from '@ottla/client'
+import { addressText, isRetriable, type RequestReport } from '@ottla/client'
 import { ClassicMember, type EmbeddedProtocol, type GroupPartition, type Joined } from '@ottla/client/consumer'
 import type { Assigner } from '../../../types/index.js'
-import type { Observer } from '../connection.ts'
-import { END } from '../constants.ts'
 import { check, mappedError } from '../error-mapping.ts'
 import { AssignerProtocol, topicsOf } from './assigners.ts'
 import type { Selection } from './controls.ts'
@@ -26,7 +24,7 @@ export interface MemberOptions {
   readonly setPaused: (selection: Selection, isPaused: boolean) => void
 }
 
-export class Member implements EmbeddedProtocol, Observer {
+export class Member implements EmbeddedProtocol {
   readonly type = 'consumer'
   /** The current generation or, during a rebalance, the previous one. */
   generation: Generation | null = null
@@ -111,10 +109,11 @@ export class Member implements EmbeddedProtocol, Observer {
     const { connection } = this.#session
     const memberAssignment = this.#subscribedPart(AssignerProtocol.MemberAssignment.decode(bytes)?.assignment ?? {})
     const { identity } = this.#member
-    const generation = new Generation(this.#session, {
+    const generation: Generation = new Generation(this.#session, {
       ...this.#options,
       identity,
       rejoin: () => this.#member.rejoin(),
+      newest: () => this.generation!,
     })
     this.generation = generation
     const sinceMs = this.#joiningSinceMs!
@@ -173,19 +172,10 @@ export class Member implements EmbeddedProtocol, Observer {
     )
       events.emit('HEARTBEAT', { ...this.#names, groupGenerationId: this.#member.identity.epoch })
     if (apiName !== 'Fetch' || !(events.has('FETCH_START') || events.has('FETCH'))) return
-    const nodeId = client.connections.brokers
-      .values()
-      .find(({ host, port }) => broker.replaceAll(/[[\]]/g, '') === `${host}:${port}`)?.nodeId
+    const nodeId = client.connections.brokers.values().find((one) => addressText(one) === broker)?.nodeId
     if (stage === 'sent') events.emit('FETCH_START', { nodeId: `${nodeId}` })
     else if (stage === 'responded')
       events.emit('FETCH', { numberOfBatches: 0, duration: Math.round(durationMs), nodeId: `${nodeId}` })
-  }
-
-  onEvent(event: ClientEvent): void {
-    const { topics, controls } = this.#session
-    if (event.type !== 'offset-reset' || topics.get(event.topic) || !topics.values().some(Boolean)) return
-    controls.seek({ ...event, offset: END })
-    this.generation?.applyControls()
   }
 
   get #names(): { groupId: string; memberId: string } {

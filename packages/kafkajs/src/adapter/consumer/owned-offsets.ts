@@ -12,8 +12,8 @@ import {
   partitionKey,
 } from '@ottla/client/consumer'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
-import { BEGINNING } from '../constants.ts'
 import { byTopic, partitionOffset, processedOffset } from '../offset-lists.ts'
+import { offsetToCommit, startOf } from './progress.ts'
 import type { Session } from './settings.ts'
 
 export interface OwnedPartition extends GroupPartition {
@@ -42,6 +42,8 @@ export class OwnedOffsets {
   readonly #onSuperseded: () => void
   /** Commits are sent one at a time, so that a retried commit cannot overwrite a later one. */
   #lastCommit: Promise<unknown> = Promise.resolve()
+  /** The automatic commit that waits for its turn. Callers share it, so that they do not each wait for an unavailable coordinator. */
+  #nextAutoCommit: Promise<void> | null = null
   #committedAtMs = systemClock.monotonicMs()
 
   constructor(session: Session, options: { identity: MemberIdentity; onSuperseded: () => void }) {
@@ -63,13 +65,11 @@ export class OwnedOffsets {
       () => fetchAllOnce(coordinator, { partitions, identity: this.#identity, signal }),
       limits,
     )
-    const known = rows.map((row) => ({
-      ...row,
-      offset: row.offset === -1 ? (startOffsets.get(partitionKey(row)) ?? -1) : row.offset,
-    }))
-    const queries = known.filter(({ offset }) => offset < 0).map((row) => ({ ...row, at: this.#startOf(row) }))
+    const starts = rows.map((row) => ({ ...row, at: this.#startOf(row) }))
+    const queries = starts.flatMap(({ at, ...row }) => (typeof at === 'number' ? [] : [{ ...row, at }]))
     const found = await listOffsets(client, queries, { isolation: settings.fetch.isolation, ...limits })
-    for (const start of [...known.filter(({ offset }) => offset >= 0), ...found]) this.#add(start)
+    for (const { at, ...row } of starts) if (typeof at === 'number') this.#add({ ...row, offset: at })
+    for (const start of found) this.#add(start)
     const ends = found.filter((_, index) => queries[index]!.at === 'end')
     for (const end of ends) startOffsets.set(partitionKey(end), end.offset)
     if (config.autoCommit !== false) await this.#tolerating(this.#send(ends))
@@ -125,7 +125,15 @@ export class OwnedOffsets {
 
   /** Commits the processed offsets, unless `autoCommit` is off. Rejects only for an error that a later commit would meet too. */
   async autoCommit(): Promise<void> {
-    if (this.#session.config.autoCommit !== false) await this.#tolerating(this.commit())
+    if (this.#session.config.autoCommit === false) return
+    if (this.#nextAutoCommit === null) {
+      // This runs before the commit reads the offsets.
+      this.#lastCommit = this.#lastCommit.then(() => {
+        this.#nextAutoCommit = null
+      })
+      this.#nextAutoCommit = this.#tolerating(this.commit())
+    }
+    await this.#nextAutoCommit
   }
 
   markCommitted(offsets: readonly NewOffset[]): void {
@@ -135,21 +143,24 @@ export class OwnedOffsets {
     }
   }
 
-  /** A pending seek backwards counts already, because the partition may have another owner before the seek is applied. */
   #nextOffset({ key, resolved }: OwnedPartition): number {
-    const target = this.#session.controls.seeks.get(key)?.offset ?? resolved
-    return target < 0 ? resolved : Math.min(resolved, target)
+    return offsetToCommit(resolved, this.#session.controls.seeks.get(key)?.offset)
   }
 
-  #startOf({ topic, partition, offset }: NewOffset): 'beginning' | 'end' {
-    const { topics, firstCounts } = this.#session
-    const isAdded = partition >= (firstCounts.get(topic) ?? 0)
-    return offset === BEGINNING || topics.get(topic) || isAdded ? 'beginning' : 'end'
+  #startOf(row: NewOffset): ReturnType<typeof startOf> {
+    const { topics, firstCounts, startOffsets } = this.#session
+    return startOf({
+      committed: row.offset,
+      remembered: startOffsets.get(partitionKey(row)),
+      fromBeginning: topics.get(row.topic) ?? false,
+      isAdded: row.partition >= (firstCounts.get(row.topic) ?? 0),
+    })
   }
 
   #add({ topic, partition, offset }: NewOffset): void {
     const key = partitionKey({ topic, partition })
     const position = new PartitionPosition({ topic, partition, offset, untilOffset: Number.POSITIVE_INFINITY })
+    position.onOutOfRange = this.#session.topics.get(topic) ? 'beginning' : 'end'
     const state = { resolved: offset, committed: offset, isBusy: false, failures: 0, silentSeconds: null }
     this.partitions.set(key, { topic, partition, key, position, ...state })
   }

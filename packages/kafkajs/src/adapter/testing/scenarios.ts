@@ -1,9 +1,25 @@
 /** Programs whose results, errors and events must be the same on kafkajs and on the adapter. Each returns what it has observed. */
 import { gunzipSync, gzipSync } from 'node:zlib'
 import type * as Api from '../../../types/index.js'
+import { brokerThatCreatesNothing } from './slow-broker.ts'
 import { failure, QUICK_RETRY, range, recorded, type Stage, shapeOf, until } from './stage.ts'
 
 type Scenario = (stage: Stage) => Promise<unknown>
+
+interface Codec {
+  compress(records: { buffer: Buffer }): Promise<Buffer>
+  decompress(bytes: Buffer): Promise<Buffer>
+}
+
+/** A transaction's first requests are retried until its coordinator is ready. */
+const PATIENT_RETRY = { retries: 20, initialRetryTime: 10, maxRetryTime: 100 }
+
+/** Replaces the codec for gzip until the result is disposed. */
+function registered({ library: { CompressionCodecs: codecs } }: Stage, codec: Codec): Disposable {
+  const builtIn = codecs[1]
+  codecs[1] = () => codec
+  return { [Symbol.dispose]: () => void Object.assign(codecs, { 1: builtIn }) }
+}
 
 const keysOf = (payload: unknown): string[] => Object.keys(payload as object).sort()
 
@@ -116,24 +132,92 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     return [results, read, await stage.committed()]
   },
 
-  async 'a custom partitioner and a registered codec'(stage) {
+  async 'a custom partitioner'(stage) {
     const topic = await stage.topic(3)
-    const { CompressionCodecs: codecs } = stage.library
-    const builtIn = codecs[1]
-    codecs[1] = () => ({
-      compress: async ({ buffer }: { buffer: Buffer }) => gzipSync(buffer),
-      decompress: async (bytes: Buffer) => gunzipSync(bytes),
-    })
     const calls: unknown[] = []
     const producer = await stage.producer({ createPartitioner: () => (call) => calls.push(call) % 3 })
-    const stored = await producer.send({
-      topic,
-      compression: 1,
-      messages: [{ value: 'a', partition: 0 }, { value: 'b' }],
-    })
+    const stored = await producer.send({ topic, messages: [{ value: 'a', partition: 0 }, { value: 'b' }] })
     const seen = await readAll(await stage.subscribed(), 2)
-    codecs[1] = builtIn
     return [calls, stored, seen.map(({ partition, message }) => `${partition} ${message.value}`).sort()]
+  },
+
+  async 'a registered codec compresses and decompresses, with its own options and errors'(stage) {
+    const topic = await stage.topic()
+    const calls: string[] = []
+    let level = 0
+    using _codec = registered(stage, {
+      async compress({ buffer }) {
+        if (level < 0) throw new RangeError('No such level')
+        calls.push('compress')
+        return gzipSync(buffer, { level })
+      },
+      async decompress(bytes) {
+        calls.push(`decompress ${bytes.length > 1000 ? 'large' : 'small'}`)
+        return gunzipSync(bytes)
+      },
+    })
+    const producer = await stage.producer()
+    const send = () => producer.send({ topic, compression: 1, messages: [{ value: 'x'.repeat(1000) }, { value: 'y' }] })
+    await send()
+    level = 9
+    await send()
+    level = -1
+    const { name, message } = await send().catch((error) => error.cause ?? error)
+    const seen = await readAll(await stage.subscribed(), 4)
+    return [calls, name, message, seen.map(({ message }) => `${message.offset} ${message.value!.length}`)]
+  },
+
+  async 'a transaction compresses as each send says'(stage) {
+    const topic = await stage.topic()
+    let count = 0
+    const compress: Codec['compress'] = async ({ buffer }) => gzipSync(buffer, { level: ++count })
+    using _codec = registered(stage, { compress, decompress: async (bytes) => gunzipSync(bytes) })
+    const producer = await stage.producer({ transactionalId: stage.name, retry: PATIENT_RETRY })
+    const transaction = await producer.transaction()
+    // Only with compression is the large message below the limit of the topic.
+    for (const [compression, bytes] of [0, 1, 0, 1].map((id) => [id, id === 0 ? 1 : 2 ** 21] as const))
+      await transaction.send({ topic, compression, messages: [{ value: Buffer.alloc(bytes) }] })
+    await transaction.commit()
+    return [count, (await readAll(await stage.subscribed(), 4)).map(({ message }) => message.value!.length)]
+  },
+
+  async 'a message that is neither text nor bytes is rejected, and an empty timestamp means now'(stage) {
+    const topic = await stage.topic()
+    const producer = await stage.producer({ retry: QUICK_RETRY })
+    const send = (message: object) => producer.send({ topic, messages: [{ value: 'v', ...message }] })
+    const errors = []
+    for (const message of [{ value: { id: 7 } }, { key: { id: 7 } }, { headers: { user: [{ id: 7 }] } }])
+      errors.push(await send(message).catch(({ name }) => name))
+    await send({ timestamp: 0 })
+    const seen = await readAll(await stage.subscribed(), 1)
+    return [errors, seen.map(({ message }) => [`${message.value}`, Number(message.timestamp) > 0])]
+  },
+
+  async 'sends beyond maxInFlightRequests are reported as queued'(stage) {
+    const topic = await stage.topic()
+    const producer = await stage.producer({ maxInFlightRequests: 2 })
+    const send = () => producer.send({ topic, messages: [{ value: 'v' }] })
+    await send()
+    const events = recorded(producer, 'REQUEST_QUEUE_SIZE')
+    await Promise.all(range(5).map(send))
+    return events
+  },
+
+  async 'an admin call fails after requestTimeout, and the next call works'(stage) {
+    await using broker = await brokerThatCreatesNothing()
+    const kafka = new stage.library.Kafka({ ...stage.config, brokers: [broker.address], requestTimeout: 500 })
+    const admin = stage.owned(kafka.admin())
+    const timeouts = recorded(admin, 'REQUEST_TIMEOUT')
+    const isCreation = ({ apiName }: Record<string, unknown>) => apiName === 'CreateTopics'
+    let error: unknown
+    // On a busy machine, another request may time out first.
+    await until(async () => {
+      error = await failure(() => admin.createTopics({ topics: [{ topic: 'never' }], timeout: 60_000 }))
+      return timeouts.some(isCreation)
+    })
+    await until(() => admin.listTopics().catch(() => null))
+    await admin.disconnect()
+    return [error, keysOf(timeouts.find(isCreation))]
   },
 
   async 'errors of a producer'(stage) {
@@ -254,6 +338,58 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     })
     await until(() => commits.length === 3)
     return [log, await stage.committed()]
+  },
+
+  async 'a batch is as large as maxBytesPerPartition allows'(stage) {
+    const topic = await stage.topic()
+    const producer = await stage.producer()
+    for (const _ of range(4)) await producer.send({ topic, messages: [{ value: Buffer.alloc(700_000) }] })
+    const consumer = await stage.subscribed({ maxBytesPerPartition: 2_200_000 })
+    const sizes: number[] = []
+    await consumer.run({ eachBatch: async ({ batch }) => void sizes.push(batch.messages.length) })
+    await until(async () => (await stage.committed())[0] === '4')
+    return sizes
+  },
+
+  async 'the functions of a handler work after it has returned, also after a rebalance'(stage) {
+    await stage.filled(3)
+    const [consumer, other] = [await stage.subscribed(), stage.consumer()]
+    const joins = recorded(consumer, 'GROUP_JOIN')
+    const payloads: Api.EachBatchPayload[] = []
+    await consumer.run({
+      autoCommit: false,
+      eachBatchAutoResolve: false,
+      async eachBatch(payload) {
+        payloads.push(payload)
+        payload.pause()
+      },
+    })
+    await until(() => payloads.length === 1)
+    await other.subscribe({ topic: stage.name })
+    await other.run({ autoCommit: false, eachMessage: async () => {} })
+    await until(() => joins.length >= 2)
+    const joinCount = joins.length
+    await other.disconnect()
+    await until(() => joins.length > joinCount)
+    const { heartbeat, resolveOffset, commitOffsetsIfNecessary, uncommittedOffsets, isRunning } = payloads[0]!
+    await heartbeat()
+    resolveOffset('1')
+    await commitOffsetsIfNecessary(uncommittedOffsets())
+    consumer.resume([{ topic: stage.name }])
+    await until(() => payloads.length === 2)
+    await consumer.stop()
+    return [payloads[1]!.batch.firstOffset(), await stage.committed(), isRunning()]
+  },
+
+  async 'an offset out of range does not stay committed, and so skips nothing when the log has grown'(stage) {
+    const topic = await stage.topic()
+    await stage.admin.setOffsets({ groupId: stage.name, topic, partitions: [{ partition: 0, offset: '5' }] })
+    const consumer = await stage.subscribed()
+    await consumer.run({ eachMessage: async () => {} })
+    await until(async () => (await stage.committed())[0] !== '5')
+    await consumer.stop()
+    await (await stage.producer()).send({ topic, messages: range(7).map((index) => ({ value: `${index}` })) })
+    return (await readAll(consumer, 7)).map(({ message }) => message.offset)
   },
 
   async 'commits by threshold, and by hand'(stage) {
@@ -377,7 +513,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
 
   async 'transactions commit, abort and fence'(stage) {
     const topic = await stage.topic()
-    const config = { transactionalId: stage.name, retry: { retries: 20, initialRetryTime: 10, maxRetryTime: 100 } }
+    const config = { transactionalId: stage.name, retry: PATIENT_RETRY }
     const producer = await stage.producer(config)
     const log: unknown[] = []
     for (const [index, end] of (['commit', 'abort', 'commit'] as const).entries()) {
