@@ -12,7 +12,7 @@ import type { FetchedBatch } from './consumer/fetched-batch.ts'
 const CHANNEL = channel('ottla:client')
 
 /** These events mean that work was not done, and no call rejects. If nothing listens for events, they become process warnings. */
-const NEVER_SILENT: readonly string[] = ['job-dead', 'queue-failed', 'ignored-option'] satisfies EventName[]
+const NEVER_SILENT: readonly string[] = ['job-dead', 'queue-failed'] satisfies EventName[]
 /** The number of different ignored options that a client reports. An application might generate names. */
 const IGNORED_OPTIONS_MAX = 100
 
@@ -31,7 +31,6 @@ interface GroupPartition {
  * - `topic-denied`: a share consumer lacks the Read ACL on a topic. It keeps retrying, and consumes its other topics.
  * - `consumer-failed`: the consumer has left its group because of an error.
  * - `job-dead`, `queue-failed`: a job is dead, or a queue's background task has failed. Without a listener, both become process warnings.
- * - `ignored-option`: a call or a record had an option without effect. Emitted once for each. Without a listener, it becomes a process warning.
  *
  * The `node:diagnostics_channel` channel `ottla:client` publishes the events of all clients.
  */
@@ -100,8 +99,6 @@ export type ClientEventData =
   | { readonly type: 'topic-denied'; readonly group: string; readonly topic: string }
   /** The consumer has left its group because of an error. */
   | { readonly type: 'consumer-failed'; readonly group: string; readonly error: Error }
-  /** A call or a record had an option without effect. */
-  | { readonly type: 'ignored-option'; readonly message: string }
 
 /** `level` and `message` are meant for logging, for example with `console[level](message)`. */
 export type ClientEvent = ClientEventData & { readonly level: 'info' | 'warn' | 'error'; readonly message: string }
@@ -154,7 +151,6 @@ export class ClientEvents {
     'queue-failed': 0,
     'topic-denied': 0,
     'consumer-failed': 0,
-    'ignored-option': 0,
   }
   readonly #ignoredOptions = new Set<string>()
 
@@ -168,11 +164,16 @@ export class ClientEvents {
     if (data.type === 'send-retried') this.#emit({ ...data, type: 'send-repeated' })
   }
 
-  /** Emits `ignored-option`, unless it was already emitted for this key. */
+  /** Emits a process warning. It is no event, because applications may handle each type of event exhaustively. */
+  warn(code: string, message: string): void {
+    process.emitWarning(message, 'OttlaWarning', code)
+  }
+
+  /** Warns once for each key. */
   ignoredOption(key: string, message: () => string): void {
     if (this.#ignoredOptions.has(key) || this.#ignoredOptions.size >= IGNORED_OPTIONS_MAX) return
     this.#ignoredOptions.add(key)
-    this.#emit({ type: 'ignored-option', message: message() })
+    this.warn('OTTLA_IGNORED_OPTION', message())
   }
 
   #emit(data: ClientEventData): void {
@@ -271,8 +272,6 @@ function messageOf(data: ClientEventData): string {
       return `Group "${data.group}": this member needs the Read ACL on topic "${data.topic}"`
     case 'consumer-failed':
       return `Group "${data.group}": the consumer has left the group: ${data.error.message}`
-    case 'ignored-option':
-      return data.message
   }
 }
 

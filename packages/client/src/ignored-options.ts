@@ -1,6 +1,6 @@
 /**
  * Warns about options that have no effect. They are not errors, because earlier releases accepted them; option-names.ts rejects the names
- * that were always errors. A client emits the event `ignored-option`, as a streams application does, once for each entry point and name.
+ * that were always errors. A client emits a process warning, as a streams application does, once for each entry point and name.
  */
 import { deprecate } from 'node:util'
 import { guessFor, INTERNAL, OPTION_NAMES } from './option-names.ts'

@@ -21,12 +21,13 @@ const RECORD = { value: 'v' }
 const MEMORY = { storage: 'memory', port: 0 } as const
 const assignments = [{ topic: 't', partition: 0, from: 'beginning', until: 'end' }] as const
 const handle = () => {}
-/** Warnings and events are emitted after the call that causes them. */
+/** Warnings are emitted after the call that causes them. */
 const turn = () => systemTimers.sleep(1)
 
 const reported: string[] = []
 const onWarning = ({ message }: Error) => void reported.push(message)
-const onEvent = ({ type, message }: ottla.ClientEvent) => void (type === 'ignored-option' && reported.push(message))
+/** A listener of events does not suppress the warnings. */
+const onEvent = () => {}
 const printers = process.listeners('warning')
 process.removeAllListeners('warning').on('warning', onWarning)
 

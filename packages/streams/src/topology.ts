@@ -183,7 +183,7 @@ export interface TaskContext {
   refusalOf?(topic: string, record: ProducerRecord): string | null
   /** Called when asynchronous work has completed or failed, so that `process` should be called again. */
   wake(): void
-  report(event: TaskEvent): void
+  report(event: TaskReport): void
   /** Wraps the processing of each input record in a span. Null or absent without tracing. */
   readonly trace?: ((record: ConsumerRecord, step: () => number) => number) | null
 }
@@ -198,13 +198,14 @@ export interface InputPosition {
 
 /**
  * An event for metrics and logs. `source` is the name of an operator or a topic. `mispartitioned` is reported once per input, `stalled`
- * repeatedly while an operator waits for a quiet input, `no-later-records` repeatedly while it waits for any record, and the other events
- * every time.
+ * repeatedly while an operator waits for a quiet input, and the other events every time.
  */
 export type TaskEvent =
   | { readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed' | 'stalled'; readonly source: string }
-  | { readonly type: 'no-later-records'; readonly source: string }
   | { readonly type: 'mispartitioned'; readonly source: string; readonly message: string }
+
+/** `no-later-records` is reported repeatedly while an operator waits for any record. */
+export type TaskReport = TaskEvent | { readonly type: 'no-later-records'; readonly source: string }
 
 /** How far an input partition has been fetched. */
 export interface InputProgress {

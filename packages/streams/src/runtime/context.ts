@@ -1,15 +1,15 @@
 /** The context shared by the components of an instance: the client, the settings, events and counters, and the retry policy. */
 import { type Client, isRetriable, retryRequest } from '@ottla/client'
-import type { TaskEvent, Topology } from '../topology.ts'
+import type { TaskEvent, TaskReport, Topology } from '../topology.ts'
 import { asError } from './errors.ts'
-import type { Settings, StreamsEvent } from './options.ts'
+import type { Settings, StreamsEvent, WarningCode } from './options.ts'
 
 /** A failing request is reported at most this often, in ms. */
 const RETRY_REPORT_INTERVAL_MS = 30_000
 /** The same for a stalled operator. */
 const STALL_REPORT_INTERVAL_MS = 3_600_000
 
-type CountedType = Exclude<TaskEvent['type'], 'mispartitioned' | 'stalled' | 'no-later-records'> | 'past-retention'
+type CountedType = Exclude<TaskEvent['type'], 'mispartitioned' | 'stalled'> | 'past-retention'
 
 export class InstanceContext {
   readonly client: Client
@@ -36,7 +36,13 @@ export class InstanceContext {
     }
   }
 
-  report(event: TaskEvent): void {
+  warn(code: WarningCode, message: string): void {
+    const { warn } = this.settings
+    if (warn !== undefined) warn(code, message)
+    else this.client.events.warn(code, `${this.topology.applicationId}: ${message}`)
+  }
+
+  report(event: TaskReport): void {
     const { type, source } = event
     if (type === 'mispartitioned') return this.emit({ type, source, level: 'warn', message: event.message })
     if (type === 'stalled') return this.#reportStall(source)
@@ -51,7 +57,7 @@ export class InstanceContext {
       `A window or timer of "${source}" is overdue by the clock, but only later records advance event time, and none have arrived. ` +
       "To emit its result without them, set advanceByClockAndDropLateAfter, for example to '30s'. " +
       'Records that a producer delivers after a longer pause are then late'
-    this.emit({ type: 'no-later-records', source, level: 'warn', message })
+    this.warn('OTTLA_NO_LATER_RECORDS', message)
   }
 
   #reportStall(source: string): void {

@@ -51,8 +51,8 @@ function job(fixture: RuntimeFixture, app: StreamsApp, options: Partial<StreamsR
   return app.run({ ...fixture.options(), until: 'caught-up', ...options })
 }
 
-const messages = ({ events }: RuntimeFixture, type: string): string[] =>
-  events.filter((event) => event.type === type).map(({ message }) => message)
+const messages = ({ warnings }: RuntimeFixture, code: string): string[] =>
+  warnings.filter((warning) => warning.code === code).map(({ message }) => message)
 
 test('periodic runs wait for a quiet partition for the whole wait, and no longer, although each has another directory', () =>
   RuntimeFixture.run(async (fixture) => {
@@ -118,15 +118,15 @@ test('a window that stays open for lack of records is reported once, with the op
       await producer.send(COUNTS.name, { key: 'a', value: 'a' })
       await using running = await app.start({ ...fixture.options(), commitIntervalMs: 5000 })
       await time.sleep(110_000)
-      assert.deepEqual(messages(fixture, 'no-later-records'), [])
+      assert.deepEqual(messages(fixture, 'OTTLA_NO_LATER_RECORDS'), [])
       await time.sleep(260_000)
       await running.close()
       assert.match(
-        messages(fixture, 'no-later-records').join('\n'),
+        messages(fixture, 'OTTLA_NO_LATER_RECORDS').join('\n'),
         /^[^\n]*"1s".*set advanceByClockAndDropLateAfter.*$/,
       )
       await job(fixture, app)
-      assert.equal(messages(fixture, 'no-later-records').length, 2)
+      assert.equal(messages(fixture, 'OTTLA_NO_LATER_RECORDS').length, 2)
     },
     { withinMs: 500_000 },
   ))
@@ -292,6 +292,8 @@ test('each option that has no effect is reported once, and the application runs'
       '"transactionalId"',
       '"retention.ms"',
     ]
-    const found = messages(fixture, 'ignored-option').map((message) => expected.find((name) => message.includes(name)))
+    const found = messages(fixture, 'OTTLA_IGNORED_OPTION').map((message) =>
+      expected.find((name) => message.includes(name)),
+    )
     assert.deepEqual([found, await fixture.output()], [expected, ['a=a']])
   }))

@@ -22,5 +22,5 @@ export function reportIgnoredOptions(context: InstanceContext): void {
       .map(([name]) => `"${name}" in "topicConfigs" does not apply to the internal topics that need their own value`),
     ...(showsProgress === true && until === undefined ? ['"showsProgress" has no effect without "until"'] : []),
   ]
-  for (const message of messages) context.emit({ type: 'ignored-option', level: 'warn', message })
+  for (const message of messages) context.warn('OTTLA_IGNORED_OPTION', message)
 }

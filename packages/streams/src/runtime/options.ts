@@ -52,6 +52,8 @@ export interface StreamsStartOptions {
   readonly signal?: AbortSignal
   /** Replaces the state directory, in tests and in the simulator. @internal */
   readonly openStateFile?: () => StateFile
+  /** Replaces the process warnings, in tests and in the simulator. @internal */
+  readonly warn?: (code: WarningCode, message: string) => void
 }
 
 export interface StreamsRunOptions extends StreamsStartOptions {
@@ -114,10 +116,6 @@ export type StreamsEventData =
   | { readonly type: 'waiting' }
   /** The windows or timers of an operator have waited two minutes for a quiet partition. Reported at most once an hour. */
   | { readonly type: 'stalled'; readonly source: string }
-  /** A window or timer is two minutes overdue by the clock, and stays open for lack of records. Reported once for each operator. */
-  | { readonly type: 'no-later-records'; readonly source: string }
-  /** An option or argument has no effect. Reported once, at the start. */
-  | { readonly type: 'ignored-option' }
   /** Reported for the first such record at an operator or topic. The metrics count all such records. */
   | {
       readonly type: 'late' | 'undecodable' | 'skipped' | 'mispartitioned' | 'future' | 'failed' | 'past-retention'
@@ -126,6 +124,9 @@ export type StreamsEventData =
 
 /** An event that the application may want to log. To log all events: `({ level, message }) => console[level](message)`. */
 export type StreamsEvent = StreamsEventData & { readonly level: 'info' | 'warn'; readonly message: string }
+
+/** The codes of the process warnings of an instance. */
+export type WarningCode = 'OTTLA_IGNORED_OPTION' | 'OTTLA_NO_LATER_RECORDS'
 
 /** The counters since the start of the instance, and its current tasks. */
 export interface StreamsMetrics {
@@ -172,7 +173,7 @@ const DEFAULTS = {
 const OTHER_NAMES: readonly Exclude<keyof StreamsRunOptions, keyof typeof DEFAULTS>[] = [
   ...(['kafka', 'stateDirectory', 'onOutOfRange', 'replicationFactor', 'topicConfigs'] as const),
   ...(['confirmChange', 'retiredState', 'acceptStaleState'] as const),
-  ...(['producer', 'onEvent', 'signal', 'openStateFile', 'until', 'showsProgress'] as const),
+  ...(['producer', 'onEvent', 'signal', 'openStateFile', 'warn', 'until', 'showsProgress'] as const),
 ]
 
 export type Settings = StreamsRunOptions & typeof DEFAULTS

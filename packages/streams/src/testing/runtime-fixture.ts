@@ -39,6 +39,8 @@ export class RuntimeFixture {
   readonly client: Client
   /** The events of all instances. */
   readonly events: StreamsEvent[] = []
+  /** The process warnings of all instances. */
+  readonly warnings: { readonly code: string; readonly message: string }[] = []
   readonly #directories = new Map<string, MemoryStateDirectory>()
 
   /** Runs the test while time advances. All clients share the fixture's connections. */
@@ -62,7 +64,8 @@ export class RuntimeFixture {
     const directory = this.#directories.get(stateDirectory) ?? new MemoryStateDirectory()
     this.#directories.set(stateDirectory, directory)
     const onEvent = (event: StreamsEvent): void => void this.events.push(event)
-    return { kafka: { client: async () => this.client }, stateDirectory, openStateFile: directory.open, onEvent }
+    const warn = (code: string, message: string): void => void this.warnings.push({ code, message })
+    return { kafka: { client: async () => this.client }, stateDirectory, openStateFile: directory.open, onEvent, warn }
   }
 
   /** Sends each word as both key and value. */
