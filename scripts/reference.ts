@@ -17,7 +17,7 @@ import { httpPage } from './reference-http.ts'
 import { limitsPage } from './reference-limits.ts'
 import { loaderOf } from './reference-loaders.ts'
 import { metricsPage } from './reference-metrics.ts'
-import { settingsPage } from './reference-settings.ts'
+import { chineseSettingsModule, settingsPage } from './reference-settings.ts'
 import { type Finding, readProject, type SourceUnit } from './tidy-source.ts'
 
 const FOLDER = 'docs/reference/api'
@@ -171,6 +171,7 @@ async function allPages(
     ...Object.entries(ENTRY_POINTS).map(([name, path]) => loaderOf(name, declarations.exportsOf(path))),
     ...Array.from(api.pages, ([file, text]) => [`${FOLDER}/${file}`, text] as const),
     ['docs/reference/settings.md', settingsPage()],
+    ['packages/console/src/pages/settings-zh.ts', chineseSettingsModule()],
     ['docs/reference/metrics.md', await metricsPage()],
     ['docs/reference/commands.md', commandsPage()],
     ['docs/reference/http-api.md', httpPage()],

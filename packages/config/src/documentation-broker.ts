@@ -128,7 +128,6 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'log.journal':
     'Whether small batches of all partitions of a log directory share one fsync, in a journal file. If not set: true when the feature ottla.metadata is at level 4 or higher at startup, as in a new cluster.',
   'log.retention.check.interval.ms': 'How often the broker checks for segments to delete.',
-  'log.retention.time.basis': 'The default of the topic setting retention.time.basis.',
   'log.write.caching': 'The default of the topic setting write.caching. It does not apply to __transaction_state.',
   'max.connection.creation.rate':
     'The maximum number of new connections per second. Connections to a separate inter-broker listener are not counted.',

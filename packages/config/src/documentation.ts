@@ -1,7 +1,6 @@
 /** The documentation of settings, for DescribeConfigs and docs/reference/settings.md. Only loaded when it is requested. */
 import { BROKER_DESCRIPTIONS } from './documentation-broker.ts'
 import { GROUP_DESCRIPTIONS } from './documentation-group.ts'
-import { TOPIC_DESCRIPTIONS } from './documentation-topic.ts'
 import { GROUP_RESOURCE_KEYS, TOPIC_KEYS } from './tables.ts'
 import { reasonGroupSettingIgnored, reasonIgnored, reasonTopicSettingIgnored } from './unsupported.ts'
 
@@ -21,18 +20,18 @@ export function ignoredReason(kind: string, { name, value }: { name: string; val
 }
 
 export function descriptionOf(kind: string, name: string): string | null {
-  if (kind === 'topic') return TOPIC_DESCRIPTIONS[name] ?? null
+  if (kind === 'topic') return TOPIC_KEYS.get(name)?.description ?? null
   if (kind === 'group') return GROUP_DESCRIPTIONS[name] ?? null
   return kind === 'broker' ? (BROKER_DESCRIPTIONS[name] ?? topicDefault(name) ?? groupDefaultOrLimit(name)) : null
 }
 
 function topicDefault(name: string): string | null {
-  for (const { name: setting, brokerSynonyms } of TOPIC_KEYS.values()) {
+  for (const { name: setting, brokerSynonyms, description } of TOPIC_KEYS.values()) {
     const index = brokerSynonyms.findIndex((synonym) => synonym.name === name)
     if (index < 0) continue
     const { unit } = brokerSynonyms[index]!
     const start = `The default of the topic setting ${setting}${unit === undefined ? '' : `, in ${unit}`}`
-    if (index === 0) return `${start}. ${TOPIC_DESCRIPTIONS[setting]}`
+    if (index === 0) return `${start}. ${description}`
     const preferred = brokerSynonyms.slice(0, index).map((synonym) => synonym.name)
     return `${start}, unless ${preferred.join(' or ')} is set.`
   }

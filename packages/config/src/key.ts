@@ -102,7 +102,8 @@ export const anyItemsOrNull = { list: { emptyAllowed: true, nullAllowed: true } 
 
 type Row = (name: string, defaultValue: string | null, options?: RowOptions) => ConfigKey
 
-const row =
+/** Returns the function that defines settings of this type. */
+export const row =
   (type: ConfigType): Row =>
   (name, defaultValue, options = {}) => {
     const { importance = 'medium', update = 'read-only', valid = {}, min, max, from = [], ...rest } = options

@@ -1,9 +1,14 @@
-/** Settings that are not in Kafka's tables: Ottla's own, and those that Kafka's authorizer reads directly. */
-import { anyItems, boolean, type ConfigKey, int, list, long, password, string } from './key.ts'
+/** Broker settings that are not in Kafka's tables: Ottla's own, and those that Kafka's authorizer reads directly. */
+import { anyItems, boolean, type ConfigKey, int, list, long, password, row, string } from './key.ts'
+import { OTTLA_TOPIC_KEYS } from './topic-keys.ts'
 
-const TIME_BASES = ['timestamp', 'append']
+/** The broker setting that provides the default of one of Ottla's topic settings has the same type, values and level. */
+const TOPIC_DEFAULTS = OTTLA_TOPIC_KEYS.flatMap(({ type, defaultValue, valid, level, brokerSynonyms }) =>
+  brokerSynonyms.map(({ name }) => row(type)(name, defaultValue, { update: 'cluster-wide', valid, level })),
+)
 
 export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
+  ...TOPIC_DEFAULTS,
   boolean('allow.everyone.if.no.acl.found', 'false'),
   string('cluster.id.file', null, { valid: { nonEmpty: true } }),
   // These settings configure the console of `ottla start`.
@@ -39,8 +44,6 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   long('log.disk.reserve.bytes', '-1', { update: 'cluster-wide', min: -1, level: 1 }),
   // Defaults to true once every broker version that can join the cluster supports the journal (lifecycle/join-cluster.ts).
   boolean('log.journal', 'false'),
-  string('log.retention.time.basis', 'timestamp', { update: 'cluster-wide', valid: { oneOf: TIME_BASES }, level: 5 }),
-  boolean('log.write.caching', 'false', { update: 'cluster-wide', level: 1 }),
   boolean('metrics.partitions', 'true', { update: 'cluster-wide', level: 1 }),
   // The value is sensitive because it may contain a password.
   string('metadata.store', 'embedded', { importance: 'high', sensitive: true, valid: { nonNull: true } }),
@@ -52,34 +55,4 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   string('super.users', '', { valid: { nonNull: true } }),
   // The name and the default are those of KIP-966.
   int('unclean.recovery.timeout.ms', '300000', { update: 'cluster-wide', min: 0, level: 1 }),
-]
-
-const SUBJECT_NAME_STRATEGIES = ['TopicNameStrategy', 'RecordNameStrategy', 'TopicRecordNameStrategy'].map(
-  (name) => `io.confluent.kafka.serializers.subject.${name}`,
-)
-
-export const OTTLA_TOPIC_KEYS: readonly ConfigKey[] = [
-  ...['key', 'value'].flatMap((part) => [
-    boolean(`confluent.${part}.schema.validation`, 'false', { level: 3 }),
-    string(`confluent.${part}.subject.name.strategy`, SUBJECT_NAME_STRATEGIES[0]!, {
-      valid: { oneOf: SUBJECT_NAME_STRATEGIES },
-      level: 3,
-    }),
-  ]),
-  // The schema registry sets this before its first write, so every level must accept it.
-  boolean('deletion.protection', 'false', { level: 1 }),
-  boolean('diskless.enable', 'false', { level: 4 }),
-  // For a mirror topic: the name of its link, the source topic's id, and whether mirroring should stop.
-  string('mirror.link', null, { internal: true, level: 3 }),
-  string('mirror.promote', null, { internal: true, valid: { oneOf: ['caught-up', 'now'] }, level: 3 }),
-  string('mirror.source.id', null, { internal: true, level: 3 }),
-  // An earlier release ignores this, and validates every record.
-  string('produce.validation', 'full', { valid: { oneOf: ['full', 'checksum'] }, level: 1 }),
-  string('retention.time.basis', 'timestamp', {
-    from: ['log.retention.time.basis'],
-    valid: { oneOf: TIME_BASES },
-    level: 5,
-  }),
-  long('share.delivery.delay.ms', '0', { min: 0, level: 1 }),
-  boolean('write.caching', 'false', { from: ['log.write.caching'], level: 1 }),
 ]

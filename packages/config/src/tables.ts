@@ -1,4 +1,5 @@
 /** Assembles the configuration tables from the setting definitions in the other files of this directory. */
+import { assert } from '@ottla/base'
 import { CLUSTER_KEYS, DYNAMIC_ONLY_KEYS } from './broker-keys-cluster.ts'
 import { COORDINATOR_KEYS } from './broker-keys-coordinators.ts'
 import { LOG_KEYS } from './broker-keys-log.ts'
@@ -6,15 +7,17 @@ import { REMOTE_LOG_KEYS } from './broker-keys-remote-log.ts'
 import { SECURITY_KEYS } from './broker-keys-security.ts'
 import { SERVER_KEYS } from './broker-keys-server.ts'
 import type { ConfigKey } from './key.ts'
-import { OTTLA_BROKER_KEYS, OTTLA_TOPIC_KEYS } from './ottla-keys.ts'
+import { OTTLA_BROKER_KEYS } from './ottla-keys.ts'
 import { CLIENT_METRICS_KEYS, GROUP_KEYS, LINK_KEYS } from './resource-keys.ts'
-import { KAFKA_TOPIC_KEYS } from './topic-keys.ts'
+import { KAFKA_TOPIC_KEYS, OTTLA_TOPIC_KEYS, type TopicKey } from './topic-keys.ts'
 
-export type KeyTable = ReadonlyMap<string, ConfigKey>
+export type KeyTable<Key extends ConfigKey = ConfigKey> = ReadonlyMap<string, Key>
 
-function tableOf(...parts: readonly (readonly ConfigKey[])[]): KeyTable {
+function tableOf<Key extends ConfigKey>(...parts: readonly (readonly Key[])[]): KeyTable<Key> {
   const rows = parts.flat().sort((a, b) => (a.name < b.name ? -1 : 1))
-  return new Map(rows.map((row) => [row.name, row]))
+  const table = new Map(rows.map((row) => [row.name, row]))
+  assert(table.size === rows.length, 'Each setting must be declared once')
+  return table
 }
 
 /** The settings that are valid in a configuration file. */
@@ -31,7 +34,7 @@ export const BROKER_KEYS: KeyTable = tableOf(
 /** Broker settings that can only be set dynamically. */
 export const BROKER_DYNAMIC_ONLY_KEYS: KeyTable = tableOf(DYNAMIC_ONLY_KEYS)
 
-export const TOPIC_KEYS: KeyTable = tableOf(KAFKA_TOPIC_KEYS, OTTLA_TOPIC_KEYS)
+export const TOPIC_KEYS: KeyTable<TopicKey> = tableOf(KAFKA_TOPIC_KEYS, OTTLA_TOPIC_KEYS)
 
 export const GROUP_RESOURCE_KEYS: KeyTable = tableOf(GROUP_KEYS)
 

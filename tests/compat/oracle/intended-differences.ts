@@ -2,6 +2,7 @@
  * The intended differences from Apache Kafka. docs/internals/kafka-differences.md explains each difference under its `reason`. The test
  * fails if it finds a difference that is not listed here, or if a listed difference no longer occurs.
  */
+import { OWN_SETTINGS } from '@ottla/config/testing/own-settings.ts'
 import type { Difference } from './compare.ts'
 
 export interface IntendedDifference {
@@ -175,12 +176,7 @@ const SETTINGS: readonly IntendedDifference[] = [
   UNDOCUMENTED,
   {
     reason: 'Ottla’s own settings',
-    path: /configs\[((log\.)?(write\.caching|retention\.time\.basis)|deletion\.protection|cluster\.id\.file|produce\.validation|socket\.sendfile\.enable|confluent\.[a-z.]+|(registry|http)\.[a-z.]+|log\.(journal|disk\.reserve\.bytes)|(metadata|object)\.store|metrics\.partitions|unclean\.recovery\.timeout\.ms|diskless\.[a-z.]+|share\.delivery\.delay\.ms|(console|gateway)\.[a-z.]+)\]$/,
-    kafka: [ABSENT],
-  },
-  {
-    reason: 'Ottla’s own settings',
-    path: /configs\[(super\.users|allow\.everyone\.if\.no\.acl\.found)\]$/,
+    path: new RegExp(`configs\\[(${OWN_SETTINGS.join('|').replaceAll('.', '\\.')})\\]$`),
     kafka: [ABSENT],
   },
   { reason: 'Client metrics', path: /apiKeys\[(71|72)\]$/, kafka: [ABSENT] },

@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { TOPIC_KEYS } from '@ottla/config'
 import type { AlteredResourceType } from '../cluster/commands/controller-client.ts'
 import { call, type Denied, errorsOf } from '../testing/admin-fixture.ts'
 import { type ControllerFixture, controllerFixture } from '../testing/controller-fixture.ts'
 import { describeConfigs } from './32-describe-configs.ts'
+
+/** The settings that a topic lists even if they are not set. */
+const LISTED = [...TOPIC_KEYS.values()].filter(({ internal }) => !internal).map(({ name }) => name)
 
 async function withTopic(settings: { [key: string]: string } = {}): Promise<ControllerFixture> {
   const broker = await controllerFixture({ settings })
@@ -44,7 +48,7 @@ for (const version of [1, 2, 3, 4]) {
     await using broker = await withTopic()
     const { results } = await send(broker, [resource(2, 'a')], { version })
     const configs = new Map(results[0]!.configs.map((config) => [config.name, config]))
-    assert.deepEqual([configs.size, configs.has('internal.segment.bytes')], [47, false])
+    assert.deepEqual([[...configs.keys()], configs.has('internal.segment.bytes')], [LISTED, false])
     assert.deepEqual([configs.get('cleanup.policy')!.value, configs.get('cleanup.policy')!.configSource], ['delete', 1])
     const segment = configs.get('segment.bytes')!
     assert.deepEqual(
@@ -99,7 +103,7 @@ test('a resource that is listed twice is returned once, with all requested setti
     (await send(broker, resources)).results.map(({ configs }) => configs.map(({ name }) => name).toSorted())
   const [policy, segment] = [resource(2, 'a', 'cleanup.policy'), resource(2, 'a', 'segment.bytes')]
   assert.deepEqual(await keysOf(policy, segment, policy), [['cleanup.policy', 'segment.bytes']])
-  assert.equal((await keysOf(policy, resource(2, 'a')))[0]!.length, 47)
+  assert.deepEqual(await keysOf(policy, resource(2, 'a')), [LISTED])
 })
 
 test('synonyms are listed in order of precedence', async () => {
