@@ -6,8 +6,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { type Client, openClient } from '@ottla/client'
-import { Producer } from '@ottla/client/producer'
+import { Kafka } from '@ottla/client/kafka'
 import { changeAt, makeTopic, TOPIC, toRecord } from './product-changes.ts'
 import { Service } from './service.ts'
 import { withBroker } from './with-broker.ts'
@@ -38,11 +37,11 @@ const TICK_MS = 10
 /** Runs the example, and resolves when the service has consumed all product changes. */
 export async function peakShaving(options: PeakShavingOptions): Promise<PeakShavingResult> {
   const { bootstrap, print } = options
-  await using client = await openClient({ bootstrap, clientId: 'shop' })
-  await makeTopic(client)
-  await using service = Service.start(client, { group: 'merchant-at-its-pace', workMs: WORK_MS })
+  await using kafka = new Kafka({ brokers: bootstrap, clientId: 'shop' })
+  await makeTopic(kafka)
+  await using service = Service.start(kafka, { group: 'merchant-at-its-pace', workMs: WORK_MS })
   const shop = { produced: 0, isDone: false }
-  const producing = produce(client, shop, options)
+  const producing = produce(kafka, shop, options)
   let lagMax = 0
   while (!shop.isDone || service.handled.length < shop.produced) {
     await sleep(POLL_MS)
@@ -55,11 +54,11 @@ export async function peakShaving(options: PeakShavingOptions): Promise<PeakShav
 }
 
 async function produce(
-  client: Client,
+  kafka: Kafka,
   shop: { produced: number; isDone: boolean },
   { rate, seconds, print }: PeakShavingOptions,
 ): Promise<void> {
-  await using producer = new Producer(client, { acks: 'all', lingerMs: 5 })
+  await using producer = await kafka.producer({ acks: 'all', lingerMs: 5 })
   for (const [name, perSecond] of [
     ['normal times', rate],
     ['a burst', rate * BURST],

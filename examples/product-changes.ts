@@ -3,8 +3,7 @@
  * defines the topic, the changes, and their encoding as records.
  */
 
-import type { Client } from '@ottla/client'
-import { createTopics } from '@ottla/client/admin'
+import type { Kafka } from '@ottla/client/kafka'
 
 export const TOPIC = 'product-changes'
 const PARTITIONS = 6
@@ -18,9 +17,10 @@ export interface ProductChange {
 }
 
 /** Creates the topic, unless it exists from an earlier run. */
-export async function makeTopic(client: Client): Promise<void> {
+export async function makeTopic(kafka: Kafka): Promise<void> {
+  const admin = await kafka.admin()
   const topic = { name: TOPIC, partitions: PARTITIONS, replicationFactor: 1 }
-  for (const { error } of await createTopics(client, [topic])) {
+  for (const { error } of await admin.createTopics([topic])) {
     if (error !== null && error.error !== 'TOPIC_ALREADY_EXISTS') throw error
   }
 }

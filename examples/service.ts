@@ -3,9 +3,8 @@
  * take records from it. After a restart, it resumes from the group's committed offsets.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Client } from '@ottla/client'
-import { listGroupOffsets } from '@ottla/client/admin'
-import { type ConsumerRecord, GroupConsumer } from '@ottla/client/consumer'
+import type { ConsumerRecord } from '@ottla/client/consumer'
+import type { Kafka } from '@ottla/client/kafka'
 import { fromValue, type ProductChange, TOPIC } from './product-changes.ts'
 
 export interface ServiceOptions {
@@ -17,21 +16,21 @@ export interface ServiceOptions {
 const COMMIT_MS = 100
 
 export class Service implements AsyncDisposable {
-  readonly #client: Client
+  readonly #kafka: Kafka
   readonly #options: ServiceOptions
   readonly #ending = new AbortController()
   /** The changes that the service has handled, in order. */
   readonly handled: ProductChange[] = []
   #running: Promise<void> = Promise.resolve()
 
-  static start(client: Client, options: ServiceOptions): Service {
-    const service = new Service(client, options)
+  static start(kafka: Kafka, options: ServiceOptions): Service {
+    const service = new Service(kafka, options)
     service.#running = service.#run()
     return service
   }
 
-  private constructor(client: Client, options: ServiceOptions) {
-    this.#client = client
+  private constructor(kafka: Kafka, options: ServiceOptions) {
+    this.#kafka = kafka
     this.#options = options
   }
 
@@ -41,7 +40,8 @@ export class Service implements AsyncDisposable {
 
   /** Returns the consumer lag: the number of records after the group's committed offsets. */
   async lag(): Promise<number> {
-    const offsets = await listGroupOffsets(this.#client, this.#options.group)
+    const admin = await this.#kafka.admin()
+    const offsets = await admin.listGroupOffsets(this.#options.group)
     return offsets.reduce((sum, { lag }) => sum + Math.max(0, lag), 0)
   }
 
@@ -56,7 +56,7 @@ export class Service implements AsyncDisposable {
     const { signal } = this.#ending
     const options = { group, topics: [TOPIC], from: 'beginning', autoCommit: { everyMs: COMMIT_MS } } as const
     try {
-      await using consumer = await GroupConsumer.join(this.#client, options, { signal })
+      await using consumer = await this.#kafka.consumer(options, { signal })
       const work = async ({ value }: ConsumerRecord): Promise<void> => {
         await sleep(workMs)
         this.handled.push(fromValue(value))

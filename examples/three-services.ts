@@ -7,8 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { openClient } from '@ottla/client'
-import { Producer } from '@ottla/client/producer'
+import { Kafka } from '@ottla/client/kafka'
 import { changeAt, makeTopic, type ProductChange, TOPIC, toRecord } from './product-changes.ts'
 import { Service } from './service.ts'
 import { withBroker } from './with-broker.ts'
@@ -29,11 +28,11 @@ const PRINT_MS = 500
 /** Waits until every service has consumed all product changes, and returns the changes by service name. */
 export async function threeServices(options: ThreeServicesOptions): Promise<Map<string, readonly ProductChange[]>> {
   const { bootstrap, changes, print } = options
-  await using client = await openClient({ bootstrap, clientId: 'shop' })
-  await makeTopic(client)
+  await using kafka = new Kafka({ brokers: bootstrap, clientId: 'shop' })
+  await makeTopic(kafka)
   await using services = new AsyncDisposableStack()
-  const all = Object.entries(WORK_MS).map(([group, workMs]) => services.use(Service.start(client, { group, workMs })))
-  const producing = produce(client, options)
+  const all = Object.entries(WORK_MS).map(([group, workMs]) => services.use(Service.start(kafka, { group, workMs })))
+  const producing = produce(kafka, options)
   const producer = { isDone: false }
   void producing.then(() => {
     producer.isDone = true
@@ -46,11 +45,8 @@ export async function threeServices(options: ThreeServicesOptions): Promise<Map<
   return new Map(all.map(({ name, handled }) => [name, handled]))
 }
 
-async function produce(
-  client: Awaited<ReturnType<typeof openClient>>,
-  { changes, rate, print }: ThreeServicesOptions,
-): Promise<void> {
-  await using producer = new Producer(client, { acks: 'all', lingerMs: 5 })
+async function produce(kafka: Kafka, { changes, rate, print }: ThreeServicesOptions): Promise<void> {
+  await using producer = await kafka.producer({ acks: 'all', lingerMs: 5 })
   for (let index = 0; index < changes; index++) {
     void producer.send(TOPIC, toRecord(changeAt(index, PRODUCTS)))
     await sleep(1000 / rate)

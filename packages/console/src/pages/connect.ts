@@ -69,10 +69,10 @@ while True:
     record = consumer.poll(1)
     if record is not None and record.error() is None:
         print(record.value())`,
-  node: (bootstrap, topic) => `import { GroupConsumer, openClient } from 'ottla'
+  node: (bootstrap, topic) => `import { Kafka } from 'ottla'
 
-await using client = await openClient({ bootstrap: '${bootstrap}' })
-await using consumer = await GroupConsumer.join(client, {
+await using kafka = new Kafka({ brokers: '${bootstrap}' })
+await using consumer = await kafka.consumer({
   group: 'my-program', topics: ['${topic}'], from: 'beginning',
 })
 await consumer.forEach(({ value }) => console.log(String(value)))`,
