@@ -60,7 +60,7 @@ export class ClientHosts {
         try {
           return await openClient(
             { bootstrap: options.address ?? bootstrap(options.brokerId), ports, connectTimeoutMs: CONNECT_TIMEOUT_MS },
-            options,
+            { ...(options.signal && { signal: options.signal }) },
           )
         } catch {
           await timers.sleep(RETRY_MS, options)
