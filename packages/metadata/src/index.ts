@@ -126,7 +126,7 @@ export { newUuid } from './image/new-uuid.ts'
 export { partitionCounter } from './image/partition-counter.ts'
 export { type ImageChange, imageChange, type TopicChange } from './image/topic-changes.ts'
 export { collidingName, collisionKey, topicNameProblem } from './image/topic-names.ts'
-export { verifyImage, verifySuccession } from './image/verify-image.ts'
+export { verifyImage } from './image/verify-image.ts'
 export {
   type Change,
   type ChangeSet,

@@ -4,7 +4,8 @@
  */
 
 import { type Partition, possibleLeaders } from '@ottla/broker/testing/internals.ts'
-import { isReassigned, type MetadataImage, type PartitionImage, verifyImage, verifySuccession } from '@ottla/metadata'
+import { isReassigned, type MetadataImage, type PartitionImage, verifyImage } from '@ottla/metadata'
+import { verifySuccession } from '@ottla/metadata/testing/verify-succession.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import { CACHED, COPIED, STREAMED, TRANSACTED } from '../topics.ts'
 import type { TopicPartition } from '../workloads/workload.ts'

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type PartitionImage, verifyImage, verifySuccession } from '@ottla/metadata'
+import { type PartitionImage, verifyImage } from '@ottla/metadata'
+import { verifySuccession } from '@ottla/metadata/testing/verify-succession.ts'
 import { clusterImage } from '../../testing/plan-image.ts'
 
 const partition = (fields: Partial<PartitionImage>) => clusterImage([{ replicas: [1, 2, 3], isr: [1, 2], ...fields }])

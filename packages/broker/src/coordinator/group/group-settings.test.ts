@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { configKey, emptyImage, type MetadataImage } from '@ottla/metadata'
 import { brokerConfig } from '../../testing/broker-fixture.ts'
 import { GroupSettingsReader } from './group-settings.ts'
+import { DEFAULTS } from './testing/transcript.ts'
 
 const withFeature = (level: number): MetadataImage => ({
   ...emptyImage,
@@ -22,36 +23,7 @@ function reader(settings: { readonly [name: string]: string } = {}, image: Metad
 }
 
 test('the default group settings match Kafka’s defaults', () => {
-  assert.deepEqual(reader().of('g'), {
-    minSessionTimeoutMs: 6000,
-    maxSessionTimeoutMs: 1_800_000,
-    initialRebalanceDelayMs: 3000,
-    maxSize: 2_147_483_647,
-    offsetMetadataBytesMax: 4096,
-    offsetsRetentionMs: 604_800_000,
-    consumerProtocolEnabled: true,
-    consumerSessionTimeoutMs: 45_000,
-    consumerHeartbeatIntervalMs: 5000,
-    consumerMaxSize: 2_147_483_647,
-    consumerAssignors: ['uniform', 'range'],
-    consumerMigrationPolicy: 'bidirectional',
-    consumerRegexRefreshMs: 600_000,
-    shareGroupsEnabled: true,
-    shareSessionTimeoutMs: 45_000,
-    shareHeartbeatIntervalMs: 5000,
-    shareMaxSize: 200,
-    streams: {
-      isEnabled: true,
-      sessionTimeoutMs: 45_000,
-      heartbeatIntervalMs: 5000,
-      maxSize: 2_147_483_647,
-      initialRebalanceDelayMs: 3000,
-      standbyReplicas: 0,
-      rackAwareTags: [],
-      taskOffsetIntervalMs: 60_000,
-      acceptableRecoveryLag: 10_000,
-    },
-  })
+  assert.deepEqual(reader().of('g'), DEFAULTS)
 })
 
 test('a group-level setting overrides the broker’s setting only for that group', () => {

@@ -239,7 +239,8 @@ export function decoded(records: readonly CoordinatorRecord[]): GroupRecord[] {
   })
 }
 
-const DEFAULTS: GroupSettings = {
+/** Kafka's defaults. */
+export const DEFAULTS: GroupSettings = {
   minSessionTimeoutMs: 6000,
   maxSessionTimeoutMs: 1_800_000,
   initialRebalanceDelayMs: 3000,
