@@ -8,6 +8,7 @@ import { type ResponseInputOf, ZERO_UUID } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
 import { MISDIRECTED_SERVE_MS, MisdirectedBatchError } from '../handlers/produce/misdirected-batches.ts'
 import { ClientIdentity } from '../handlers/request/client-identity.ts'
@@ -31,7 +32,7 @@ const PIPELINED = {
   extendsLast: true,
 }
 /** An empty response that is valid for all supported APIs. */
-const EMPTY_REPLY = { responses: [], topics: [] }
+const EMPTY_REPLY = { responses: [], topics: [], brokers: [] }
 
 const REQUESTS = {
   produce: requestBytes(Produce, 9, { acks: -1, timeoutMs: 1000, topicData: [] }),
@@ -41,6 +42,7 @@ const REQUESTS = {
   extension: requestBytes(Fetch, VERSION, PIPELINED),
 }
 
+const METADATA = requestBytes(Metadata, 12, { topics: [] })
 const UNACKNOWLEDGED = requestBytes(Produce, 9, { acks: 0, timeoutMs: 1000, topicData: [] })
 
 interface Call {
@@ -66,7 +68,7 @@ class Fixture {
   static async open(): Promise<Fixture> {
     const fixture = new Fixture()
     const { time, logger, share } = fixture
-    const served = [Produce, Fetch, ListOffsets].map(
+    const served = [Produce, Fetch, ListOffsets, Metadata].map(
       (api): ServedApi => ({
         api,
         versions: api.versions,
@@ -396,7 +398,7 @@ async function misdirected(...following: Buffer[]): Promise<Fixture> {
 }
 
 test('after a misdirected batch, a connection serves briefly, and closes once it has responded', async () => {
-  const fixture = await misdirected(REQUESTS.listOffsets)
+  const fixture = await misdirected(METADATA)
   const { time, client, calls } = fixture
   await fixture.respond(1)
   await time.run(MISDIRECTED_SERVE_MS - 1)
@@ -407,6 +409,20 @@ test('after a misdirected batch, a connection serves briefly, and closes once it
   await fixture.respond(2)
   assert.deepEqual([calls.length, fixture.arrived().length, client.ended], [3, 1, true])
   assert.deepEqual([fixture.closed, fixture.share.usedBytes, fixture.logger.lines.length], [1, 0, 1])
+})
+
+test('a long poll after a misdirected batch is not started, and does not postpone the close', async () => {
+  const fixture = await misdirected()
+  const { time, client, calls } = fixture
+  client.pause()
+  await fixture.write(REQUESTS.consumerFetch, METADATA)
+  assert.equal(calls.length, 1)
+  fixture.handle = () => null
+  await time.run(2 * MISDIRECTED_SERVE_MS)
+  await fixture.write(UNACKNOWLEDGED)
+  client.resume()
+  await time.settle()
+  assert.deepEqual([calls.length, fixture.arrived(), client.ended, fixture.closed], [2, [], true, 1])
 })
 
 test('further misdirected batches do not postpone the close', async () => {

@@ -15,9 +15,16 @@ import { HandshakeError, type Connection as Socket } from '@ottla/base/network'
 import type { MessagePart } from '@ottla/base/sending'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import { bytesOf, type Dispatched, type EncodedReply, type RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
+import {
+  bytesOf,
+  type Dispatched,
+  type EncodedReply,
+  type Frame,
+  type RequestDispatcher,
+} from '../handlers/dispatch/dispatcher.ts'
 import {
   expectsNoResponse,
+  isServedBeforeFin,
   MISDIRECTED_SERVE_MS,
   MisdirectedBatchError,
 } from '../handlers/produce/misdirected-batches.ts'
@@ -312,7 +319,7 @@ export class ClientConnection {
     const slot = this.#addSlot()
     try {
       const frame = { buffer, start, end, isPipelined: this.#pendingResponses > 0 }
-      const isSkipped = this.#gracefulClose === 'reading' && !expectsNoResponse(frame)
+      const isSkipped = this.#gracefulClose !== null && this.#skips(frame)
       const { reply, admitsNext, hold } = isSkipped ? SKIPPED : this.#requests.handle(this.#options.client, frame, now)
       if (reply instanceof Promise) {
         this.#pipelinedKey = admitsNext ? apiKeyAt(buffer, start) : null
@@ -324,6 +331,15 @@ export class ClientConnection {
       this.#reject(errorMessageOf(error))
     }
     return this.#acceptsNext()
+  }
+
+  /** Whether a graceful close drops this request. No response may follow a dropped one, so the connection stops serving. */
+  #skips(frame: Frame): boolean {
+    if (this.#gracefulClose !== 'serving') return !expectsNoResponse(frame)
+    if (isServedBeforeFin(apiKeyAt(frame.buffer, frame.start))) return false
+    this.#gracefulCloseTimer!.cancel()
+    this.#gracefulClose = 'responding'
+    return true
   }
 
   #addSlot(): Slot {
