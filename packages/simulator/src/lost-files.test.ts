@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createTopics } from '@ottla/client/admin'
+import { createTopics, electLeaders } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { SimulatedCluster } from './cluster.ts'
 
 const TOPIC = 't'
@@ -83,5 +84,37 @@ test('a replica that loses its files during an ISR expansion is not elected', as
   await time.untilTrue(() => state().isr.length === 2)
   assert.equal(follower()?.logEndOffset, 1)
   await time.until(Promise.resolve(producer[Symbol.asyncDispose]()))
+  await time.until(Promise.resolve(client[Symbol.asyncDispose]()))
+})
+
+test('a replica whose oldest segment was removed during a restart fetches it again, and its followers keep it', async () => {
+  await using cluster = await SimulatedCluster.start({ seed: 'oldest segment' })
+  const { time } = cluster
+  const client = await cluster.client()
+  const configs = { 'min.insync.replicas': '1' }
+  await time.until(createTopics(client, [{ name: TOPIC, assignments: [[LEADER, FOLLOWER]], configs }]))
+  const state = () => cluster.image.topicsByName.get(TOPIC)!.partitions[0]!
+  const replica = (id: number) =>
+    cluster
+      .broker(id)
+      .partitions()
+      .find(({ topicName }) => topicName === TOPIC)!
+  const producer = new Producer(client)
+  await time.until(producer.send(TOPIC, { partition: 0, value: 'a' }))
+  replica(LEADER).log.roll()
+  await time.until(producer.send(TOPIC, { partition: 0, value: 'b' }))
+  await time.until(producer.close())
+  await cluster.stopBroker(LEADER)
+  const paths = cluster
+    .disk(LEADER)
+    .list(`/data/${TOPIC}-0`)
+    .map(({ name }) => `/data/${TOPIC}-0/${name}`)
+  for (const path of paths) if (path.startsWith(SEGMENT.replace(/log$/, ''))) cluster.disk(LEADER).remove(path)
+  await cluster.startBroker(LEADER)
+  await time.untilTrue(() => state().isr.length === 2)
+  await time.until(electLeaders(client, 'preferred'))
+  await time.run(NOTICED_MS)
+  assert.deepEqual([state().leader, replica(LEADER).logStartOffset, replica(FOLLOWER).logStartOffset], [LEADER, 0, 0])
+  assert.deepEqual(await time.until(readValues(client, TOPIC)), ['a', 'b'])
   await time.until(Promise.resolve(client[Symbol.asyncDispose]()))
 })

@@ -16,6 +16,7 @@ export {
   offsetInName,
   RECORDS_LOST_NAME,
   SNAPSHOT_SUFFIX,
+  segmentOffsetsIn,
   TIME_INDEX_SUFFIX,
 } from './files/file-names.ts'
 export type { EpochStart, LeaderEpochs } from './files/leader-epochs.ts'

@@ -246,6 +246,8 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     functions: [
       'isLogLost',
       'mayReplaceLost',
+      'lacksAllSegments',
+      'lostStartOf',
       'recoveryOffsetsOf',
       'requiredOffsetOf',
       'missingRecordsOf',

@@ -11,7 +11,7 @@ import type { Random } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { nextTurn } from '@ottla/base/time'
 import type { PartitionImage, TopicImage, Uuid } from '@ottla/metadata'
-import { type DelayedRemovals, fileNamesIn, type LogOptions, lostSegmentIn } from '@ottla/storage'
+import { type DelayedRemovals, fileNamesIn, type LogOptions, lostSegmentIn, segmentOffsetsIn } from '@ottla/storage'
 import {
   durableEndOf,
   type Held,
@@ -22,11 +22,12 @@ import {
   topicAndIndexOf,
 } from './held-partitions.ts'
 import type { DirectoryHealth } from './maintenance/directory-health.ts'
-import { mayStartEmpty } from './maintenance/lost-files.ts'
 import {
   gapOutcome,
   hasOtherCandidates,
   type LocalReplica,
+  lacksAllSegments,
+  lostStartOf,
   mayReplaceLost,
   missingRecordsOf,
   type RecoveryOffsets,
@@ -100,6 +101,9 @@ export interface LogOpenerHost {
 
 /** The maximum number of concurrent log recoveries. Higher concurrency would only increase disk contention. */
 const OPENING_MAX = 32
+
+const SOLE_REPLICA_REMEDY =
+  'Its files were removed, and it has no other replica. Stop the broker, put them back, and start it. If they are permanently lost, reset the partition to an empty log with "ottla topic alter TOPIC --set unclean.leader.election.enable=true"'
 
 export class LogOpener implements AsyncDisposable {
   readonly #options: LogOpenerOptions
@@ -283,8 +287,9 @@ export class LogOpener implements AsyncDisposable {
     const { topic, image } = replica
     if (this.#host.replicaOf(topic.id, image.index) === null) return this.#host.discardUnopened(topic, [image.index])
     this.#offline.failed(keyOfReplica(replica))
+    const isOnlyCopyLost = image.replicas.length === 1 && this.#host.isLost(topic.id, image.index)
     this.#options.logger.error(
-      `Cannot open a partition's log, so the partition is offline on this broker; retrying. ${remedyFor(error)}`,
+      `Cannot open a partition's log, so the partition is offline on this broker; retrying. ${isOnlyCopyLost ? SOLE_REPLICA_REMEDY : remedyFor(error)}`,
       { event: 'log.open-failed', name: nameOf(replica), error },
     )
   }
@@ -309,8 +314,14 @@ export class LogOpener implements AsyncDisposable {
   #mayOpen(replica: Replica): boolean {
     const { topic, image } = replica
     if (this.#isMissing(replica)) return false
-    if (!this.#host.isLost(topic.id, image.index)) return true
-    return mayReplaceLost(this.#local(replica), { wasOpen: this.#host.heldAt(topic.id, image.index) !== undefined })
+    return !this.#host.isLost(topic.id, image.index) || this.#mayReplace(replica)
+  }
+
+  #mayReplace(replica: Replica): boolean {
+    const { topic, image } = replica
+    const { mayLoseRecords } = this.#host.settings().rules(topic)
+    const wasOpen = this.#host.heldAt(topic.id, image.index) !== undefined
+    return mayReplaceLost(this.#local(replica), { wasOpen, mayLoseRecords })
   }
 
   #local({ topic, image }: Replica): LocalReplica {
@@ -340,7 +351,7 @@ export class LogOpener implements AsyncDisposable {
       recalled?.directory ??
       (await partitionDirectories.place(partitionName, {
         topicId: topic.id,
-        mayStartEmpty: mayStartEmpty(image, this.#local(replica)),
+        mayStartEmpty: this.#mayReplace(replica),
       }))
     const path = `${directory.path}/${directoryName(partitionName)}`
     const { recoveryPoints, logStarts, highWatermarks, cleanerOffsets, removedTombstones, cleanOffsets, remoteStarts } =
@@ -452,8 +463,17 @@ export class LogOpener implements AsyncDisposable {
   /** Returns the missing segment from which the log must be fetched again, or null. Throws DiskError if the log must wait. */
   #lostSegmentOf(replica: Replica, log: RecoveryOffsets & { readonly path: string }): number | null {
     const { disk } = this.#options
-    if (replica.image.replicas.length === 1 || !disk.exists(log.path)) return null
-    const lost = lostSegmentIn(fileNamesIn(disk, log.path), log)
+    const { topic, image } = replica
+    if (!disk.exists(log.path)) return null
+    const names = fileNamesIn(disk, log.path)
+    const segments = segmentOffsetsIn(names)
+    if (image.replicas.length === 1) {
+      if (!lacksAllSegments(segments, log) || this.#mayReplace(replica)) return null
+      this.#withLostRecords.set(keyOfReplica(replica), { areSomeLeft: false })
+      throw new DiskError(`The partition's files are missing: "${log.path}" has no segment`, 'ENOENT')
+    }
+    const atShutdown = this.#host.partitionDirectories.outdatedSummary({ topicName: topic.name, index: image.index })
+    const lost = lostStartOf(segments, atShutdown) ?? lostSegmentIn(names, log)
     if (lost === null) return null
     const outcome = gapOutcome(this.#local(replica))
     if (outcome !== 'wait') return outcome === 'truncate' ? lost : null

@@ -6,6 +6,8 @@ import {
   gapOutcome,
   isLogLost,
   type LocalReplica,
+  lacksAllSegments,
+  lostStartOf,
   mayReplaceLost,
   missingRecordsOf,
   recoveryOffsetsOf,
@@ -51,15 +53,38 @@ for (const [name, partition, lacks, expected] of [
   })
 }
 
-for (const [name, replica, wasOpen, expected] of [
-  ['is replaced once the controller has recorded the loss', REPORTED, true, true],
-  ['waits until the controller has recorded the loss', UNREPORTED, true, false],
-  ['waits for the controller after a restart too', UNREPORTED, false, false],
-  ['waits while the replica is in the ISR', IN_SYNC, true, false],
-  ['of a sole replica waits for an operator while the broker runs', SOLE, true, false],
-  ['of a sole replica is replaced after a restart', SOLE, false, true],
+for (const [name, replica, wasOpen, mayLoseRecords, expected] of [
+  ['is replaced once the controller has recorded the loss', REPORTED, true, false, true],
+  ['waits until the controller has recorded the loss', UNREPORTED, true, true, false],
+  ['waits for the controller after a restart too', UNREPORTED, false, true, false],
+  ['waits while the replica is in the ISR', IN_SYNC, true, true, false],
+  ['of a sole replica waits for an operator while the broker runs', SOLE, true, true, false],
+  ['of a sole replica waits for an operator after a restart too', SOLE, false, false, false],
+  ['of a sole replica is replaced after a restart if its topic may lose records', SOLE, false, true, true],
 ] as const) {
-  test(`a lost log ${name}`, () => assert.equal(mayReplaceLost(replica, { wasOpen }), expected))
+  test(`a lost log ${name}`, () => assert.equal(mayReplaceLost(replica, { wasOpen, mayLoseRecords }), expected))
+}
+
+for (const [name, segments, recoveryPoint, expected] of [
+  ['without segments has lost its durable records', [], 11, true],
+  ['without durable records needs no segment', [], 10, false],
+  ['with a segment is left to recovery', [10], 11, false],
+] as const) {
+  test(`a log ${name}`, () => assert.equal(lacksAllSegments(segments, { logStartOffset: 10, recoveryPoint }), expected))
+}
+
+const AT_SHUTDOWN = { logStartOffset: 10, logEndOffset: 30 }
+
+for (const [name, segments, atShutdown, expected] of [
+  ['whose first segment contains its start offset has not lost', [5, 20], AT_SHUTDOWN, null],
+  ['whose first segment begins at its start offset has not lost', [10, 20], AT_SHUTDOWN, null],
+  ['whose first segment begins later has lost', [11, 20], AT_SHUTDOWN, 10],
+  ['with only its empty active segment has lost', [30], AT_SHUTDOWN, 10],
+  ['with imported segments has not lost', [31], AT_SHUTDOWN, null],
+  ['without segments has lost more than', [], AT_SHUTDOWN, null],
+  ['without a clean shutdown is not known to have lost', [20], undefined, null],
+] as const) {
+  test(`a log ${name} its oldest records`, () => assert.equal(lostStartOf(segments, atShutdown), expected))
 }
 
 const CHECKPOINTED = { recoveryPoint: 30, logStartOffset: 10 }

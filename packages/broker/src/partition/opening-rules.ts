@@ -61,12 +61,33 @@ export function isLogLost<Opened extends { readonly isOffline: boolean }>(
 }
 
 /**
- * Whether a lost log may be opened again now. If a sole replica has lost its files, a running broker waits for an operator to restore them.
- * After a restart, the broker no longer waits.
+ * Whether a log whose files are lost may be replaced by an empty one now. A sole replica waits for an operator to restore the files, because
+ * they would hide the records that it accepted meanwhile. The operator gives them up with `unclean.leader.election.enable`
+ * (`mayLoseRecords`), which applies only to a log that has not been open since the broker started.
  */
-export function mayReplaceLost(replica: LocalReplica, { wasOpen }: { readonly wasOpen: boolean }): boolean {
-  const isAwaited = replica.image.replicas.length === 1 && wasOpen
+export function mayReplaceLost(
+  replica: LocalReplica,
+  { wasOpen, mayLoseRecords }: { readonly wasOpen: boolean; readonly mayLoseRecords: boolean },
+): boolean {
+  const isAwaited = replica.image.replicas.length === 1 && (wasOpen || !mayLoseRecords)
   return !isAwaited && mayStartEmpty(replica.image, replica)
+}
+
+/** Whether a log that had durable records has no segment left. */
+export function lacksAllSegments(segments: readonly number[], log: RecoveryOffsets): boolean {
+  return segments.length === 0 && log.recoveryPoint > log.logStartOffset
+}
+
+/**
+ * Returns the start offset of a log whose oldest segments were removed since its clean shutdown, or null. As a leader, such a replica would
+ * make its followers delete the same records. Segments that begin beyond the old end were imported from another log.
+ */
+export function lostStartOf(
+  [first]: readonly number[],
+  atShutdown: Pick<Log, 'logStartOffset' | 'logEndOffset'> | undefined,
+): number | null {
+  if (first === undefined || atShutdown === undefined) return null
+  return first > atShutdown.logStartOffset && first <= atShutdown.logEndOffset ? atShutdown.logStartOffset : null
 }
 
 /** A failed log has newer offsets than the checkpoints, unless its truncation has failed. Without either, the whole log is checked. */

@@ -299,6 +299,9 @@ test('recreates a partition of a missing log directory only if it is replicated 
   await one.stop()
 })
 
+/** A topic whose sole replica is recreated empty if its directory is missing at startup. */
+const RESETTABLE = { id: 'T', configs: { 'unclean.leader.election.enable': 'true' } }
+
 /** Creates a partition with 5 records in /one and 2 records in /two. */
 async function twoDirectories(generations: { one: number; two: number }): Promise<PartitionsFixture> {
   const one = new PartitionsFixture({ paths: ['/one', '/two'] })
@@ -306,7 +309,7 @@ async function twoDirectories(generations: { one: number; two: number }): Promis
   await one.append(one.find('T'), { count: 5 })
   await one.stop()
   one.disk.rename('/one/t-0', '/away')
-  await one.open([{ id: 'T' }])
+  await one.open([RESETTABLE])
   await one.append(one.find('T'), { count: 2 })
   await one.stop()
   const [first, second] = one.directories
@@ -346,7 +349,7 @@ test('when a missing log directory becomes available again, uses the original lo
   const [held, other] = one.names('/one').includes('t-0') ? ['/one', '/two'] : ['/two', '/one']
   one.disk.rename(`${held}/t-0`, '/away')
   // The broker stops before it has recorded the data generation for this run.
-  await one.open([{ id: 'T' }])
+  await one.open([RESETTABLE])
   await one.append(one.find('T'), { count: 2 })
   await one.stop()
   const chosen = [held, other].find((path) => one.names(path!).includes('t-0'))!

@@ -155,7 +155,13 @@ async function interruptTransaction(run: SafeguardRun): Promise<string[]> {
   const disk = cluster.disk(coordinator)
   const directory = partitionDirectory(disk, { topic: TRANSACTION_TOPIC, partition: 0 })!
   const files = disk.list(directory).map(({ name }) => `${directory}/${name}`)
-  if (isForgotten) cluster.loseFiles(coordinator, files)
+  if (isForgotten) {
+    cluster.loseFiles(coordinator, files)
+    // A sole replica without its files stays offline until an operator gives them up.
+    const changes = [{ name: 'unclean.leader.election.enable', value: 'true', operation: 'set' }] as const
+    const resource = { type: 'topic', name: TRANSACTION_TOPIC } as const
+    await time.until(incrementalAlterConfigs(run.client, [{ resource, changes }]))
+  }
   await cluster.startBroker(coordinator)
   await time.run(TRANSACTION_TIMEOUT_MS)
   const { open, records } = committedLog(cluster, TOPIC_PARTITION)

@@ -208,21 +208,41 @@ test('a partition whose files are restored is served again, with all acknowledge
   await one.append(one.find('T'))
 })
 
-test('a sole replica whose files are missing at startup continues with an empty log, and the broker reports it', async () => {
-  for (const take of [LOSSES['directory is deleted']!, LOSSES['segment file is deleted']!]) {
+for (const path of ['/data/t-0', `/data/t-0/${SEGMENT}`]) {
+  const startedWithout = async (): Promise<PartitionsFixture> => {
     const one = await open([{ id: 'T' }])
     await one.append(one.find('T'), { count: 3 })
-    await one.until(one.partitions.health.checkpoint())
-    await take(one)
-    await one.time.run(SOON_MS)
     await one.stop()
-    one.logger.lines.length = 0
+    one.disk.rename(path, '/data/aside')
     await one.open([{ id: 'T' }])
+    await one.time.run(2 * RETRY_MS_MAX)
+    assert.equal(one.partitions.find(idOf('T'), 0), undefined)
+    const reported = errors(one)
+    assert.equal(reported.length, 1, `${reported}`)
+    assert.match(reported[0]!, /no other replica.*put them back.*unclean\.leader\.election\.enable=true.*\/data\/t-0/)
+    return one
+  }
+
+  test(`a sole replica without ${path} at startup stays offline, and has its records once that is put back`, async () => {
+    const one = await startedWithout()
+    await one.stop()
+    await one.open([{ id: 'T' }])
+    assert.equal(one.partitions.find(idOf('T'), 0), undefined)
+    await one.stop()
+    one.disk.rename('/data/aside', path)
+    await one.open([{ id: 'T' }])
+    assert.equal(one.find('T').logEndOffset, 3)
+  })
+
+  test(`a sole replica without ${path} at startup continues with an empty log if its topic may lose records`, async () => {
+    const one = await startedWithout()
+    one.publish([{ id: 'T', configs: { 'unclean.leader.election.enable': 'true' } }])
+    await one.time.run(RETRY_MS_MAX)
     assert.equal(one.find('T').logEndOffset, 0)
     await one.append(one.find('T'))
-    assert.match(`${errors(one)}`, /t-0/)
-  }
-})
+    assert.match(errors(one).at(-1)!, /recreating it .* empty log.*t-0/)
+  })
+}
 
 test('a replica that lost its files is recreated empty once it has left the ISR', async () => {
   const reported: FailedLog[] = []

@@ -74,7 +74,9 @@ async function started({ copies = {}, newer, remembering = [], cordoned = [], lo
     [a, b].filter(({ checkpoints }) => checkpoints.highWatermarks.get('t', 10) !== undefined).map(({ path }) => path)
   /** The reasons in the log lines about stray directories. */
   const strays = () =>
-    logger.lines.flatMap(({ message }) => /known topic|reassigned|reloaded|incomplete|older/.exec(message)?.[0] ?? [])
+    logger.lines.flatMap(
+      ({ message }) => /another topic id|known topic|reassigned|reloaded|incomplete|older/.exec(message)?.[0] ?? [],
+    )
   return { parts, disk, time, a, b, directories, place, paths, remembered, strays }
 }
 
@@ -99,14 +101,14 @@ const PLACES: [rule: string, Disks, placed: string, paths: string[], strays?: st
     { copies: { [A]: 'other' }, remembering: ['/a'] },
     '/a',
     [A, STRAY_A],
-    ['known topic'],
+    ['another topic id'],
   ],
   [
     'the topic id outweighs a newer directory of another topic',
     { ...both('other', 'own'), newer: '/a' },
     '/b',
     [STRAY_A, B],
-    ['known topic'],
+    ['another topic id'],
   ],
   [
     'the topic id outweighs a newer directory without one',
@@ -132,7 +134,7 @@ const PLACES: [rule: string, Disks, placed: string, paths: string[], strays?: st
     both('other', 'own, moved'),
     '/b',
     [STRAY_A, B],
-    ['known topic'],
+    ['another topic id'],
   ],
   [
     'a committed move does not delete a directory without a topic id',

@@ -41,6 +41,8 @@ import { nullOnStorageFailure, unlessRejected } from './storage-failures.ts'
 const STRAY_REASONS = {
   unknown:
     'Renamed a partition directory that does not belong to any known topic. Its records are preserved; remove it when they are no longer needed',
+  other:
+    'Renamed a partition directory because its partition.metadata has another topic id than the known topic of that name. Either the topic was recreated, or the files were copied from another cluster: to import those, keep the partition.metadata that this broker has written. Its records are preserved; remove it when they are no longer needed',
   moved:
     'Renamed the directory of a partition that was reassigned to other brokers. Its records are preserved; remove it once the partition has a leader and no records are missing',
   reloaded:
@@ -127,6 +129,8 @@ export class PartitionDirectories {
   readonly #deletedBefore = new Set<string>()
   /** The names of directories that were found at startup, and whose logs this process has not opened. */
   readonly #asFound = new Set<string>()
+  /** The summaries of the logs whose files have changed between the clean shutdown and the startup. */
+  readonly #outdated = new Map<string, LogSummary>()
   /** The log directories chosen for new partitions whose logs have not been opened yet. The partition directories may not exist yet. */
   readonly #chosen = new Map<string, LogDirectory>()
   /** The names of the partition directories for which a call of `place` is in progress. */
@@ -228,8 +232,14 @@ export class PartitionDirectories {
     // Claim the directory even if its files cannot be read now, because a read error does not make it a stray directory.
     this.#unclaimed.delete(name)
     const stamp = stampOf(this.#options.disk, `${directory.path}/${name}`, log.summary)
-    if (!isSameStamp(stamp, log.stamp)) return null
-    return { directory, summary: log.summary }
+    if (isSameStamp(stamp, log.stamp)) return { directory, summary: log.summary }
+    this.#outdated.set(name, log.summary)
+    return null
+  }
+
+  /** Returns the summary that `cleanShutdownSummary` has rejected because the files have changed, as long as they are as they were found. */
+  outdatedSummary(partition: PartitionName): LogSummary | undefined {
+    return this.isUnchangedSinceStartup(partition) ? this.#outdated.get(directoryName(partition)) : undefined
   }
 
   /**
@@ -269,7 +279,7 @@ export class PartitionDirectories {
       if (holder === own || superseded?.includes(holder)) continue
       const isOther = owners.get(holder) !== topicId && owners.get(holder) !== null
       await unlessRejected(forget(holder, partition))
-      this.#renameStray(holder, name, isOther ? 'unknown' : 'older')
+      this.#renameStray(holder, name, isOther ? 'other' : 'older')
       await holder.syncNames()
     }
     const others = directories.filter((one) => one !== own)
