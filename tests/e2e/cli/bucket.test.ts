@@ -87,6 +87,8 @@ test('verifies, rebuilds and attaches a damaged object store that lacks topic na
   assert.deepEqual(await read('copy'), ['0', '2', '3'])
   assert.match(await ottla(named), /^copy: already attached, 1 partition\n {2}partition 0: offsets 0 to 3/)
 
+  assert.match(await ottla(['bucket', 'attach', store], { code: 4 }), /only those of cluster .*Check that --bootstrap/)
+
   const key = globSync('*/*/0/*.segment', { cwd: directory.of('new') }).sort()[2]!
   await ottla(['bucket', 'restore', store, `${key}x`, '--as', 'one'], { code: 4 })
   await ottla(['bucket', 'restore', store, key, '--as', 'one'])

@@ -257,7 +257,7 @@ function logReturnedData({ missing, outdated, intactLogs, returned }: ReturnedDa
     )
   else if (outdated.length > 0)
     logger.warn(
-      'This broker\'s data is stale, possibly because it was restored from a backup, or copied without its hidden files. The broker fetches the missing records from other brokers, and leads those partitions only after catching up. If a partition has no leader, restart this broker on its current disk, start another broker that has all its records, or see "ottla cluster elect-leaders --unclean"',
+      "This broker's data is stale, possibly because it was restored from a backup or copied without its hidden files, or because a clone has run in its place. The broker fetches the missing records from other brokers, and leads those partitions only after catching up. If a partition has no leader, restart this broker on the data directory that it or its clone used last, or start another broker that has all its records",
       { event: 'log-directory.stale', directories: outdated, intactLogs },
     )
   if (intactLogs === INTACT_LOGS_MAX)

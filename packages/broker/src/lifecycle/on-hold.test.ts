@@ -116,10 +116,13 @@ test('a broker on hold names no coordinator or leader, and forwards nothing', as
   assert.deepEqual(broker.dialed, [])
 })
 
-test('a broker on hold suspects a typo before it recommends a recovery, but only if the store is empty', async () => {
+test('a broker on hold suspects its metadata.store before it recommends a recovery', async () => {
   await using mistyped = await clone()
   assert.match(mistyped.message, /check metadata\.store for a typo: the etcd prefix "\/otla" .*ottla cluster recover/)
   assert.doesNotMatch(mistyped.message, /secret/)
   await using restored = await clone({ stored: documentsAfter('a') })
-  assert.match(restored.message, /delete nothing\. Start all brokers, and run "ottla cluster recover"$/)
+  assert.match(
+    restored.message,
+    /check metadata\.store for an outdated URL: .* "\/otla"\. If the URL is right, .*cluster recover"$/,
+  )
 })

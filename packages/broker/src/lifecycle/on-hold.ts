@@ -39,11 +39,12 @@ export async function assembleOnHold(
   storage: BrokerStorage,
   { held, ports, lifetime }: HoldOptions,
 ): Promise<Assembly> {
-  const start = held.isStoreEmpty
-    ? `First check metadata.store for a typo: ${storeName(externalStoreOf(storage.config))} has no metadata. If the URL is right, start`
-    : 'Start'
+  const store = storeName(externalStoreOf(storage.config))
+  const check = held.isStoreEmpty
+    ? `for a typo: ${store} has no metadata`
+    : `for an outdated URL: the cluster may have moved away from ${store}`
   ports.logger.error(
-    `The cluster is on hold, because ${held.hold.reason}. Brokers serve no records and delete nothing. ${start} all brokers, and run "ottla cluster recover"`,
+    `The cluster is on hold, because ${held.hold.reason}. Brokers serve no records and delete nothing. First check metadata.store ${check}. If the URL is right, start all brokers, and run "ottla cluster recover"`,
     { event: 'cluster.on-hold', ...taskFields('metadata-hold') },
   )
   const parts = await assemble(

@@ -70,14 +70,17 @@ export async function attach(context: CommandContext, store: string, options: At
 }
 
 async function onlyOtherCluster(source: BucketAccess, own: string | null): Promise<string> {
-  const others = (await listClusters(source)).filter((id) => id !== own)
+  const clusters = await listClusters(source)
+  const others = clusters.filter((id) => id !== own)
   if (others.length === 1) return others[0]!
   if (others.length > 1)
     throw new UsageError(
       `The object store contains data from multiple clusters. Choose one with --cluster: ${others.join(', ')}`,
     )
   throw new NotFoundError(
-    'The object store contains no topics from other clusters. Check the bucket and its prefix, or specify --from or --cluster',
+    clusters.length > 0
+      ? `The object store contains no topics from other clusters, only those of cluster ${own}, which --bootstrap names. Check that --bootstrap is the new cluster, or specify --from. To attach a topic to its own cluster, add --cluster ${own}`
+      : 'The object store contains no topics from other clusters. Check the bucket and its prefix, or specify --from or --cluster',
   )
 }
 

@@ -24,9 +24,9 @@ const WAIT_MS = 30_000
 const NOT_ON_HOLD =
   'The cluster is not on hold, so there is nothing to recover. If you have restored the disks of all brokers, add --force.\n'
 
-/** A broker with a typo in its URL finds an empty store too, and its peers then never report. */
+/** A broker with a mistyped or outdated URL is on hold too, and its peers then never report. */
 const MAY_BE_TYPO =
-  'has no metadata, and not every broker has reported. First check this URL and metadata.store on every broker for a typo: ' +
+  'First check this URL and metadata.store on every broker for a typo or an outdated value: ' +
   'if the cluster is running under another URL, correct the setting, and do not recover.\n\n'
 
 const STATES = {
@@ -68,9 +68,9 @@ export function typoWarning(
   { store, brokers }: Pick<RecoverySummary, 'store' | 'brokers'>,
   { product, unit }: StoreNames,
 ): string {
-  return store === null && brokers.some(({ state }) => state === 'missing' || state === 'given-up')
-    ? `This ${product} ${unit} ${MAY_BE_TYPO}`
-    : ''
+  if (!brokers.some(({ state }) => state === 'missing' || state === 'given-up')) return ''
+  const subject = store === null ? `This ${product} ${unit} has no metadata, and not` : 'Not'
+  return `${subject} every broker has reported. ${MAY_BE_TYPO}`
 }
 
 function locationOf(url: string): ExternalLocation {

@@ -190,7 +190,7 @@ const WARNINGS: readonly [rule: string, Timeline, Result, message: RegExp, field
       2000: eleven({ needsOperator: true }),
     },
     'elected',
-    /no candidates/,
+    /^(?!.*--unclean).*no candidates.* clone .*metadata\.store.*restart the broker on it/,
     [{ event: 'election.no-candidates', count: 11, partitions: TEN_NAMES }],
   ],
   ['missing reports are not logged for five seconds', { 0: eleven({}), 4500: [] }, 'unreported', /^$/, []],

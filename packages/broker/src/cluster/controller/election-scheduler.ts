@@ -132,7 +132,8 @@ export class ElectionScheduler implements AsyncDisposable {
 
   #logStranded(stranded: readonly DueElection[]): void {
     this.#options.logger.warn(
-      'Partitions have no leader and no candidates, because all replicas that had every committed record have lost data. Start all brokers that host their replicas, then run "ottla cluster elect-leaders --unclean" to elect the most complete replica',
+      'Partitions have no leader and no candidates, because the brokers that had all committed records now run on other data: an empty disk, damaged files, an older copy, or the original disk after a clone has run with the same node.id and metadata.store. ' +
+        'The records are in the data directory that such a broker, or its clone, used last. Keep that directory, and restart the broker on it. Only if it is lost, see "Offline partitions" in docs/operate/troubleshooting.md',
       {
         event: 'election.no-candidates',
         count: stranded.length,

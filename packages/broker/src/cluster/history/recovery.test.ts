@@ -224,7 +224,7 @@ const UNCHANGED: [rule: string, Documents, Copies, force: boolean, waits: number
     { 2: NEWEST },
     false,
     [[1, 3]],
-    /broker 1, 3 has not reported, and may have .* --without 1,3$/,
+    /broker 1, 3 has not reported, and may have .* First check .* outdated.* --without 1,3$/,
   ],
   [
     'an empty store with unreported brokers, whose URL may have a typo',

@@ -223,23 +223,20 @@ function summaryOf({ store, reports, without, plan }: Survey): RecoverySummary {
   }
 }
 
-/** A broker with a typo in its URL finds an empty store too. Its peers are then still serving, and giving them up splits the cluster. */
-function unreported({ store, plan: { awaited: ids } }: Survey, options: RecoveryOptions): RecoveryError {
-  if (store.history.terms.length > 0) return missingBrokers(ids)
-  return new RecoveryError(
-    `Cannot recover yet: broker ${ids.join(', ')} has not reported, and ${nameOf(options)} has no metadata. ` +
-      'First check this URL and metadata.store on every broker for a typo: if the cluster is running under another URL, correct the setting, and do not recover. ' +
-      `If the URL is right, start that broker, or give it up with --without ${ids.join(',')}`,
-  )
+function unreported({ store, plan: { awaited } }: Survey, options: RecoveryOptions): RecoveryError {
+  return missingBrokers(awaited, store.history.terms.length > 0 ? undefined : `${nameOf(options)} has no metadata`)
 }
 
 function nameOf({ names }: RecoveryOptions): string {
   return names?.place ?? 'the metadata store'
 }
 
-function missingBrokers(ids: readonly number[]): RecoveryError {
+/** A broker with a mistyped or outdated URL is on hold too. Its peers are then still serving, and giving them up splits the cluster. */
+function missingBrokers(ids: readonly number[], finding = 'may have the newest metadata'): RecoveryError {
   return new RecoveryError(
-    `Cannot recover yet: broker ${ids.join(', ')} has not reported, and may have the newest metadata. Start it, or give it up with --without ${ids.join(',')}`,
+    `Cannot recover yet: broker ${ids.join(', ')} has not reported, and ${finding}. ` +
+      'First check this URL and metadata.store on every broker for a typo or an outdated value: if the cluster is running under another URL, correct the setting, and do not recover. ' +
+      `If the URL is right, start that broker, or give it up with --without ${ids.join(',')}`,
   )
 }
 
