@@ -102,6 +102,8 @@ export interface LogOpenerHost {
 /** The maximum number of concurrent log recoveries. Higher concurrency would only increase disk contention. */
 const OPENING_MAX = 32
 
+const LOST_REPLICA_REMEDY =
+  'Its files were removed or damaged, and it will fetch the records from another replica that has them. Check the disk, unless somebody has deleted files'
 const SOLE_REPLICA_REMEDY =
   'Its files were removed, and it has no other replica. Stop the broker, put them back, and start it. If they are permanently lost, reset the partition to an empty log with "ottla topic alter TOPIC --set unclean.leader.election.enable=true"'
 
@@ -287,9 +289,10 @@ export class LogOpener implements AsyncDisposable {
     const { topic, image } = replica
     if (this.#host.replicaOf(topic.id, image.index) === null) return this.#host.discardUnopened(topic, [image.index])
     this.#offline.failed(keyOfReplica(replica))
-    const isOnlyCopyLost = image.replicas.length === 1 && this.#host.isLost(topic.id, image.index)
+    const ifLost = image.replicas.length === 1 ? SOLE_REPLICA_REMEDY : LOST_REPLICA_REMEDY
+    const remedy = this.#host.isLost(topic.id, image.index) ? ifLost : remedyFor(error)
     this.#options.logger.error(
-      `Cannot open a partition's log, so the partition is offline on this broker; retrying. ${isOnlyCopyLost ? SOLE_REPLICA_REMEDY : remedyFor(error)}`,
+      `Cannot open a partition's log, so the partition is offline on this broker; retrying. ${remedy}`,
       { event: 'log.open-failed', name: nameOf(replica), error },
     )
   }

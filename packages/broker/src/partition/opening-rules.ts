@@ -83,10 +83,11 @@ export function lacksAllSegments(segments: readonly number[], log: RecoveryOffse
  * make its followers delete the same records. Segments that begin beyond the old end were imported from another log.
  */
 export function lostStartOf(
-  [first]: readonly number[],
+  segments: readonly number[],
   atShutdown: Pick<Log, 'logStartOffset' | 'logEndOffset'> | undefined,
 ): number | null {
-  if (first === undefined || atShutdown === undefined) return null
+  if (atShutdown === undefined) return null
+  const first = segments[0] ?? Number.POSITIVE_INFINITY
   return first > atShutdown.logStartOffset && first <= atShutdown.logEndOffset ? atShutdown.logStartOffset : null
 }
 

@@ -269,6 +269,7 @@ test('an in-sync replica whose files are missing at startup is not recreated emp
   await one.time.run(RETRY_MS_MAX)
   assert.deepEqual(reported[0], { topicId: idOf('T'), index: 0, failedEpoch: -1, isLost: true, knownEpoch: 0 })
   assert.equal(errors(one).length, 1, 'the error is logged once')
+  assert.match(errors(one)[0]!, /files were removed .* from another replica/)
   one.publish([{ id: 'T', replicas: [2, 1], isr: [2], leaderEpoch: 1 }])
   await one.time.run(RETRY_MS_MAX)
   assert.equal(one.find('T').logEndOffset, 0)
