@@ -118,3 +118,29 @@ test('a replica whose oldest segment was removed during a restart fetches it aga
   assert.deepEqual(await time.until(readValues(client, TOPIC)), ['a', 'b'])
   await time.until(Promise.resolve(client[Symbol.asyncDispose]()))
 })
+
+test('a sole replica whose oldest segment was moved away has its records once that is put back', async (t) => {
+  await using cluster = await SimulatedCluster.start({ seed: 'oldest segment' })
+  const { time } = cluster
+  const client = await cluster.client()
+  await time.until(createTopics(client, [{ name: TOPIC, assignments: [[LEADER]] }]))
+  const producer = new Producer(client)
+  await time.until(producer.send(TOPIC, { partition: 0, value: 'a' }))
+  const partitions = cluster.broker(LEADER).partitions()
+  partitions.find(({ topicName }) => topicName === TOPIC)!.log.roll()
+  await time.until(producer.send(TOPIC, { partition: 0, value: 'b' }))
+  await time.until(producer.close())
+  for (const [from, to] of [
+    [SEGMENT, '/data/aside'],
+    ['/data/aside', SEGMENT],
+  ] as const) {
+    await cluster.stopBroker(LEADER)
+    cluster.disk(LEADER).rename(from, to)
+    await cluster.startBroker(LEADER)
+    await time.run(NOTICED_MS)
+  }
+  const values = await time.until(readValues(client, TOPIC))
+  await time.until(Promise.resolve(client[Symbol.asyncDispose]()))
+  t.todo('Oldest segments that are removed by hand can count as expired')
+  assert.deepEqual(values, ['a', 'b'])
+})
