@@ -88,6 +88,7 @@ export class PostgresStore implements MetadataStore {
   readonly #pausedWatches = new Set<() => void>()
   /** The leases that this process has released, but that the server may still have. */
   readonly #unrevoked = new Set<bigint>()
+  #hasLastRequestFailed = false
   #broken: StoreBroken | null = null
   #background: Promise<unknown> = Promise.resolve()
 
@@ -148,7 +149,7 @@ export class PostgresStore implements MetadataStore {
 
   async *watch(after: number, { signal }: { signal: AbortSignal }): AsyncIterable<WatchEvent> {
     const ended = AbortSignal.any([signal, this.#disposed.signal])
-    for (let at = after, delayMs = POLL_MS_MIN; ; delayMs = Math.min(2 * delayMs, POLL_MS_MAX)) {
+    for (let at = after; ; await this.#untilChanged(at, ended)) {
       const response = await this.#changesAfter(at, ended)
       if (response === null) return
       const rows = response.rows as RevisionRow[]
@@ -159,9 +160,7 @@ export class PostgresStore implements MetadataStore {
         const changes = pairs.map(([key, value]) => ({ key: decoded(key), value: value && decoded(value), revision }))
         yield { type: 'revision', revision, changes }
         at = revision
-        delayMs = POLL_MS_MIN
       }
-      if (this.#seen!.mark.revision <= at) await this.#untilAdvanced(delayMs, ended)
     }
   }
 
@@ -193,9 +192,11 @@ export class PostgresStore implements MetadataStore {
     const sent = this.#seen?.mark ?? null
     const response = await this.#channel.request({ ...operation, seen: sent }, options).catch((error) => {
       if (!(error instanceof PostgresError)) throw error
+      this.#hasLastRequestFailed = true
       if (sent !== null && NOT_INSTALLED.test(error.sqlState ?? '')) throw this.#break('rolled-back')
       throw new StoreUnavailable(error.message, { cause: error })
     })
+    this.#hasLastRequestFailed = false
     const { head } = response
     if (head.status !== 'ok' || this.#broken !== null) throw this.#break(head.status)
     const seen = afterResponse(this.#seen, { sent, response: { mark: head.latest!, server: serverOf(head) } })
@@ -245,9 +246,18 @@ export class PostgresStore implements MetadataStore {
     return null
   }
 
+  /** Polls until there may be a revision after `at`, or an error to report. A peek verifies nothing, but the sweep of the leases does. */
+  async #untilChanged(at: number, signal: AbortSignal): Promise<void> {
+    const hasNews = (): boolean =>
+      signal.aborted || this.#seen!.mark.revision > at || this.#hasLastRequestFailed || this.#broken !== null
+    for (let delayMs = POLL_MS_MIN; !hasNews(); delayMs = Math.min(2 * delayMs, POLL_MS_MAX)) {
+      await this.#untilAdvanced(delayMs, signal)
+      if (hasNews() || (await this.#channel.peekRevision({ signal })) !== at) return
+    }
+  }
+
   /** Waits for the delay, or until another request has shown a new revision. */
   async #untilAdvanced(delayMs: number, signal: AbortSignal): Promise<void> {
-    if (signal.aborted) return
     const { promise, resolve } = deferred<void>()
     const wake = (): void => resolve()
     const timer = this.#options.timers.after(delayMs, wake)

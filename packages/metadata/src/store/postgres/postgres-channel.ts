@@ -5,8 +5,8 @@
 import { deferred } from '@ottla/base'
 import type { Clock, Timers } from '@ottla/base/time'
 import { type Primary, surveyHosts } from './host-survey.ts'
-import { PostgresConnection, PostgresError, untilAborted } from './postgres-connection.ts'
-import { type Head, type Request, type Response, statementsOf } from './postgres-requests.ts'
+import { PostgresConnection, PostgresError, TlsOptions, untilAborted } from './postgres-connection.ts'
+import { type Head, peekStatements, type Request, type Response, statementsOf } from './postgres-requests.ts'
 import { addressOf, type PostgresHost, type PostgresTarget } from './postgres-target.ts'
 import { newestLineage } from './primary-choice.ts'
 
@@ -35,9 +35,11 @@ export interface RequestOptions {
 
 export class PostgresChannel implements Disposable {
   readonly #options: PostgresChannelOptions
+  readonly #tls: TlsOptions
   readonly #disposed = new AbortController()
   #host: PostgresHost | null = null
   #lineage: string | null = null
+  /** These are used in turn, because a NAT gateway or a load balancer silently drops a connection that stays idle for minutes. */
   #idle: PostgresConnection[] = []
   #busy = 0
   #freed = deferred<void>()
@@ -46,6 +48,7 @@ export class PostgresChannel implements Disposable {
 
   constructor(options: PostgresChannelOptions) {
     this.#options = options
+    this.#tls = new TlsOptions(options.target)
   }
 
   /** The address that requests go to, for messages. */
@@ -74,6 +77,15 @@ export class PostgresChannel implements Disposable {
     })
   }
 
+  /** Returns the revision of whichever server answers, or null after an error. Nothing verifies it, so it is only a hint. */
+  async peekRevision(options: RequestOptions): Promise<number | null> {
+    const statements = peekStatements(this.#options.target.schema)
+    return await this.#withConnection(options, (query) => query(statements)).then(
+      ([revision]) => Number(revision),
+      () => null,
+    )
+  }
+
   /** Runs statements as one transaction. Rejects with PostgresError. */
   async run(statements: readonly string[], options: RequestOptions = {}): Promise<void> {
     await this.#withConnection(options, (query) => query(statements))
@@ -87,7 +99,8 @@ export class PostgresChannel implements Disposable {
   async #runSurvey(): Promise<Primary> {
     const { target, timers } = this.#options
     const hosts = target.hosts.toSorted((a, b) => Number(b === this.#host) - Number(a === this.#host))
-    const primary = await surveyHosts(hosts, { target, timers, signal: AbortSignal.any([this.#disposed.signal]) })
+    const signal = AbortSignal.any([this.#disposed.signal])
+    const primary = await surveyHosts(hosts, { target, tls: this.#tls, timers, signal })
     if (primary.host !== this.#host) this.#closeIdle()
     this.#host = primary.host
     this.#lineage = newestLineage(this.#lineage, primary.lineage)
@@ -121,23 +134,25 @@ export class PostgresChannel implements Disposable {
   async #take(timeoutMs: number, aborted: AbortSignal): Promise<PostgresConnection> {
     const { target, timers } = this.#options
     const timeout = new AbortController()
-    const timer = timers.after(timeoutMs, () =>
-      timeout.abort(new PostgresError(`PostgreSQL at ${this.address}: no connection within ${timeoutMs} ms`)),
-    )
+    const reason = `no connection within ${timeoutMs} ms`
+    const timer = timers.after(timeoutMs, () => timeout.abort(new Error(reason)))
     const signals = [aborted, timeout.signal]
     try {
       if (this.#host === null) await untilAborted(() => this.survey(), signals)
       while (this.#busy >= CONNECTIONS_MAX) await untilAborted(() => this.#freed.promise, signals)
       this.#busy++
       this.#idle = this.#idle.filter(({ isOpen }) => isOpen)
-      const open = () => PostgresConnection.open(this.#host!, { target, timers, signal: AbortSignal.any(signals) })
+      const open = () =>
+        PostgresConnection.open(this.#host!, { target, tls: this.#tls, timers, signal: AbortSignal.any(signals) })
       return (
-        this.#idle.pop() ??
+        this.#idle.shift() ??
         (await open().catch((error) => {
           this.#release()
           throw error
         }))
       )
+    } catch (error) {
+      throw error === timeout.signal.reason ? new PostgresError(`PostgreSQL at ${this.address}: ${reason}`) : error
     } finally {
       timer.cancel()
     }

@@ -3,7 +3,7 @@
  * libpq, bounds each wait, and replaces the driver's errors, so that no object with a password reaches a log.
  */
 import { Socket } from 'node:net'
-import type { ConnectionOptions } from 'node:tls'
+import { type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls'
 import { decodeText, deferred } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
 import type { Timers } from '@ottla/base/time'
@@ -26,6 +26,7 @@ export class PostgresError extends Error {
 
 export interface ConnectOptions {
   readonly target: PostgresTarget
+  readonly tls: TlsOptions
   readonly timers: Timers
   readonly signal: AbortSignal
 }
@@ -100,7 +101,7 @@ export class PostgresConnection implements Disposable {
       // With a function, the driver falls back neither to PGPASSWORD nor to ~/.pgpass.
       password: () => this.#password(),
       application_name: target.applicationName,
-      ssl: usesTls && tlsOptionsOf(target),
+      ssl: usesTls && options.tls.read(),
       sslnegotiation: 'postgres',
       enableChannelBinding: usesTls && target.channelBinding !== 'disable',
       stream: () => this.#socket,
@@ -109,6 +110,7 @@ export class PostgresConnection implements Disposable {
       this.#isReached = true
     })
     this.#client.on('error', () => this[Symbol.dispose]())
+    catchParserErrors(this.#client.connection as DriverConnection)
     this.#client.connection.on('authenticationSASL', ({ mechanisms }: { mechanisms: string[] }) => {
       if (usesTls && mechanisms.includes('SCRAM-SHA-256-PLUS')) this.#binding = 'offered'
     })
@@ -172,13 +174,48 @@ export class PostgresConnection implements Disposable {
   }
 }
 
-/** As in libpq, the certificate is verified if there is a root certificate, and its name only with `verify-full`. */
-function tlsOptionsOf({ sslMode, sslRootCert, sslClient }: PostgresTarget): ConnectionOptions {
-  return {
-    rejectUnauthorized: sslRootCert !== null,
-    ...(sslRootCert !== null && sslRootCert !== 'system' && { ca: textOf(sslRootCert) }),
-    ...(sslMode !== 'verify-full' && { checkServerIdentity: () => undefined }),
-    ...(sslClient !== null && { cert: textOf(sslClient.cert), key: textOf(sslClient.key) }),
+/** Reads the TLS files for each connection, but parses them only when they have changed. A provider's bundle of CAs takes 20 ms to parse. */
+export class TlsOptions {
+  readonly #target: PostgresTarget
+  #parsed: { readonly text: string; readonly context: SecureContext } | null = null
+
+  constructor(target: PostgresTarget) {
+    this.#target = target
+  }
+
+  /** As in libpq, the certificate is verified if there is a root certificate, and its name only with `verify-full`. */
+  read(): ConnectionOptions {
+    const { sslMode, sslRootCert, sslClient } = this.#target
+    const files = {
+      ...(sslRootCert !== null && sslRootCert !== 'system' && { ca: textOf(sslRootCert) }),
+      ...(sslClient !== null && { cert: textOf(sslClient.cert), key: textOf(sslClient.key) }),
+    }
+    const text = Object.values(files).join()
+    if (this.#parsed?.text !== text) this.#parsed = { text, context: createSecureContext(files) }
+    return {
+      secureContext: this.#parsed.context,
+      rejectUnauthorized: sslRootCert !== null,
+      ...(sslMode !== 'verify-full' && { checkServerIdentity: () => undefined }),
+    }
+  }
+}
+
+type DriverConnection = pg.Connection & { attachListeners(stream: Socket): void }
+
+/** The driver's parser throws from a `data` listener, which would end the process. It does so if the server asks for GSSAPI or SSPI. */
+function catchParserErrors(connection: DriverConnection): void {
+  const attach = connection.attachListeners.bind(connection)
+  connection.attachListeners = (stream) => {
+    attach(stream)
+    const parse = stream.listeners('data').at(-1) as (chunk: Buffer) => void
+    stream.off('data', parse).on('data', (chunk: Buffer) => {
+      try {
+        parse(chunk)
+      } catch (error) {
+        const advice = 'Check the port, and that pg_hba.conf asks this role for a password or a certificate'
+        connection.emit('error', misconfigured(`cannot parse the response (${(error as Error).message}). ${advice}`))
+      }
+    })
   }
 }
 

@@ -1,6 +1,6 @@
 /** The requests and responses of the function `ottla_request` (`postgres-schema.ts`), and their encoding. */
 import { assert } from '@ottla/base'
-import { TRANSACTION_SETTINGS } from './postgres-schema.ts'
+import { READ_COMMITTED, TRANSACTION_SETTINGS } from './postgres-schema.ts'
 
 /** Identifies one state of the store. A server that has lost a revision gives its next revision the same number, but another token. */
 export interface Mark {
@@ -73,6 +73,11 @@ export function statementsOf(schema: string, request: Request): string[] {
   const json = JSON.stringify(request)
   assert(!/['\\]/.test(json), 'A request must contain nothing that needs escaping in SQL')
   return [...TRANSACTION_SETTINGS, `SELECT * FROM "${schema}".ottla_request('${json}')`]
+}
+
+/** Costs the server a third of a request, because it checks nothing. */
+export function peekStatements(schema: string): string[] {
+  return [READ_COMMITTED, `SELECT revision FROM "${schema}".ottla_state`]
 }
 
 export function encoded(text: string): string {

@@ -55,7 +55,8 @@ BEGIN
   IF current_setting('transaction_read_only')::boolean THEN RETURN 'read-only'; END IF;
   SELECT * INTO STRICT state FROM ottla_state;
   IF state.version <> ${SCHEMA_VERSION} THEN RETURN 'other-version'; END IF;
-  IF state.superseded = lineage THEN RETURN 'superseded'; END IF;
+  -- The mark also holds if the lineage could not be read.
+  IF state.superseded = coalesce(lineage, state.superseded) THEN RETURN 'superseded'; END IF;
   IF split_part(request->>'lineage', '/', 1) = split_part(lineage, '/', 1)
     AND split_part(request->>'lineage', '/', 2)::bigint > split_part(lineage, '/', 2)::bigint THEN
     UPDATE ottla_state SET superseded = lineage WHERE version = state.version;
@@ -200,6 +201,8 @@ CREATE VIEW ottla_latest AS
     'token', (SELECT token FROM ottla_revisions WHERE revision = state.revision))) AS latest
   FROM ottla_state state;`
 
+export const READ_COMMITTED = 'SET TRANSACTION ISOLATION LEVEL READ COMMITTED'
+
 /**
  * A role or a database may set any default, so each request overrides those that matter, for its own transaction.
  *
@@ -209,7 +212,7 @@ CREATE VIEW ottla_latest AS
  *   whose snapshot would prevent vacuuming.
  */
 export const TRANSACTION_SETTINGS: readonly string[] = [
-  'SET TRANSACTION ISOLATION LEVEL READ COMMITTED',
+  READ_COMMITTED,
   'SET LOCAL synchronous_commit = on',
   'SET LOCAL lock_timeout = 4000',
   'SET LOCAL statement_timeout = 60000',

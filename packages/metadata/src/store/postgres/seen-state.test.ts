@@ -12,6 +12,7 @@ for (const [name, current, sent, response, expected] of [
   ['comes from a server that has verified the latest mark', at('a', 5), mark(5), at('b', 6), at('b', 6)],
   ['comes from a server that has verified only an earlier mark', at('a', 6), mark(5), at('b', 7), null],
   ['comes from a server that has verified nothing', at('a', 6), null, at('b', 7), null],
+  ['has another generation', at('a', 5), mark(5), { server: 'a', mark: { ...mark(6), generation: 'h' } }, null],
 ] as const) {
   test(`a response that ${name}`, () => assert.deepEqual(afterResponse(current, { sent, response }), expected))
 }
