@@ -1,4 +1,5 @@
 /** The library of `ottla cluster recover`. It needs access to the metadata store, but no connection to a broker. */
+export { StoreRolledBack } from '@ottla/metadata'
 export { openExternalStore } from './cluster/external-store.ts'
 export {
   describeRecovery,

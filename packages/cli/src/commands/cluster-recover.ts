@@ -3,7 +3,13 @@ import { systemRandom } from '@ottla/base'
 import { NodeLogger } from '@ottla/base/logging'
 import { nodeBackgroundThreads } from '@ottla/base/threads'
 import { systemTimers } from '@ottla/base/time'
-import { describeRecovery, openExternalStore, type RecoverySummary, recover } from '@ottla/broker/recovery'
+import {
+  describeRecovery,
+  openExternalStore,
+  type RecoverySummary,
+  recover,
+  StoreRolledBack,
+} from '@ottla/broker/recovery'
 import { type ExternalLocation, parseMetadataStore, type StoreNames, storeNamesOf } from '@ottla/config'
 import { UsageError } from '../arguments.ts'
 import { type CommandContext, print } from '../context.ts'
@@ -42,19 +48,25 @@ export async function recoverCluster(context: CommandContext, url: string, optio
   const logger = new NodeLogger({ clock, level: 'error', format: 'human', write: (line) => streams.writeError(line) })
   const ports = { clock, timers: systemTimers, random: systemRandom }
   const location = locationOf(url)
-  await using store = await openExternalStore(location, {
-    ...ports,
-    disk,
-    logger,
-    backgroundThreads: nodeBackgroundThreads,
-  })
   const onWait = (ids: readonly number[]): void =>
     streams.writeError(
       ids.length === 0 ? 'Waiting for a broker to report a hold.\n' : `Waiting for broker ${ids.join(', ')}.\n`,
     )
   const run = execute ? recover : describeRecovery
   const names = storeNamesOf(location)
-  const summary = await run({ ...ports, store, names, signal, without, force, waitMs, onWait })
+  const attempt = async (): Promise<RecoverySummary | null> => {
+    await using store = await openExternalStore(location, {
+      ...ports,
+      disk,
+      logger,
+      backgroundThreads: nodeBackgroundThreads,
+    })
+    return await run({ ...ports, store, names, signal, without, force, waitMs, onWait })
+  }
+  // The first broker that notices a loss of commits makes PostgreSQL refuse every open store, including one that is waiting for the hold.
+  const summary = await attempt().catch((error) =>
+    error instanceof StoreRolledBack ? attempt() : Promise.reject(error),
+  )
   if (options.json === true)
     return await print(context, json({ recovered: execute && summary !== null, plan: summary }))
   if (summary === null) return await print(context, NOT_ON_HOLD)
