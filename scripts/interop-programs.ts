@@ -390,7 +390,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Tests a secured cluster while its metadata store fails, loses commits, and is exchanged for the other one',
     needs: ['PostgreSQL', 'etcd', 'openssl', 'kcat', LIBRDKAFKA],
-    duration: '3 min',
+    duration: '4 min',
   },
   {
     name: 'postgres-size',

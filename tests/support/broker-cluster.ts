@@ -85,6 +85,11 @@ export class BrokerCluster implements AsyncDisposable {
     await this.#launch(id, ottla).ready()
   }
 
+  /** Like `restart`, but does not wait until the broker is ready, and so sets no time limit for that. */
+  relaunch(id: number): BrokerProcess {
+    return this.#launch(id, OTTLA)
+  }
+
   /** Like `restart`, but with an empty disk. */
   async restartEmptied(id: number): Promise<void> {
     const member = this.#members.get(id)!

@@ -1,7 +1,8 @@
 /**
  * Manual fault test of the metadata store: `npm run interop -- store-faults [--store postgres|etcd] [--pause 60] [STEP …]`. Clients use
- * three secured brokers while the store is restarted, killed, paused, loses commits, and is exchanged for the other store and back. Prints
- * the longest time without an acknowledgement for each step. Fails if an acknowledged record, offset or ACL is lost.
+ * three secured brokers while a leader is killed and another is paused, and while the store is restarted, killed, paused, loses commits,
+ * and is exchanged for the other store and back. Prints the longest time without an acknowledgement for each step, and the time from its
+ * end until an ACL and an offset were stored. Fails if an acknowledged record, offset or ACL is lost.
  */
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
@@ -15,6 +16,9 @@ import { SteadyLoad } from '../secured/steady-load.ts'
 import { type FaultyStore, faultyEtcd, faultyPostgres } from './faulty-stores.ts'
 
 const TOPIC = 'marks'
+const BROKER_KILLED_MS = 3_000
+/** Longer than a session. */
+const BROKER_PAUSED_MS = 15_000
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: { store: { type: 'string', default: 'postgres' }, pause: { type: 'string', default: '60' } },
@@ -59,23 +63,29 @@ async function recover(): Promise<void> {
   assert.equal(JSON.parse(output.toString()).recovered, true)
 }
 
-/** Restarts one broker at a time with the other store. */
+/** Restarts one broker at a time with the other store. The first one is on hold for the whole move, which may exceed the limit of a startup. */
 async function move(): Promise<void> {
   stores.reverse()
-  const ready: Promise<void>[] = []
   for (const id of BROKER_IDS) {
-    const startMs = systemClock.monotonicMs()
     assert.equal((await brokers.broker(id).stop()).exitCode, 0)
-    print(`  broker ${id} has stopped in ${Math.round(systemClock.monotonicMs() - startMs)} ms`)
-    ready.push(brokers.restart(id))
-    // The failure is reported below, with the logs.
-    ready.at(-1)!.catch(() => {})
-    await waitUntil('the hold', () => brokers.broker(id).logLines.some((line) => line.includes('cluster.on-hold')))
+    const broker = brokers.relaunch(id)
+    await waitUntil('the hold', () => broker.logLines.some((line) => line.includes('cluster.on-hold')))
   }
-  await Promise.all([recover(), ...ready])
+  await recover()
+  await Promise.all(BROKER_IDS.map((id) => brokers.broker(id).ready()))
 }
 
 const STEPS: Readonly<Record<string, () => Promise<void>>> = {
+  async 'kill-broker'() {
+    await brokers.broker(1).kill()
+    await systemTimers.sleep(BROKER_KILLED_MS)
+    await brokers.restart(1)
+  },
+  async 'pause-broker'() {
+    brokers.broker(2).signal('SIGSTOP')
+    await systemTimers.sleep(BROKER_PAUSED_MS)
+    brokers.broker(2).signal('SIGCONT')
+  },
   restart: () => stores[0].restart(),
   kill: () => stores[0].kill(),
   async pause() {
@@ -91,9 +101,10 @@ const STEPS: Readonly<Record<string, () => Promise<void>>> = {
 try {
   await mark()
   for (const name of positionals.length > 0 ? positionals : Object.keys(STEPS)) {
-    const startMs = systemClock.monotonicMs()
+    let changeMs = 0
     const step = async (): Promise<void> => {
       await STEPS[name]!()
+      const endMs = systemClock.monotonicMs()
       // Brokers refuse connections while they restart after a hold.
       await waitUntil('a change', () =>
         mark().then(
@@ -101,10 +112,12 @@ try {
           (error) => ({ missing: `${error}` }),
         ),
       )
+      changeMs = Math.round(systemClock.monotonicMs() - endMs)
     }
     const gaps = Object.entries(await load.during(step)).map(([kind, ms]) => `${kind} ${ms} ms`)
-    const seconds = ((systemClock.monotonicMs() - startMs) / 1000).toFixed(1)
-    print(`${name} (${seconds} s until a change succeeded): no acknowledgement for ${gaps.join(', ')} at most`)
+    print(
+      `${name}: no acknowledgement for ${gaps.join(', ')} at most; a change succeeded ${changeMs} ms after the step`,
+    )
   }
   const principals = (await listAcls(client)).map(({ principal }) => principal)
   for (const [index, name] of marks.entries()) {
