@@ -3,7 +3,8 @@
  * begins as a copy of one data directory, so a process runs initdb only once.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { appendFileSync, chmodSync, copyFileSync, cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, chmodSync, copyFileSync, readFileSync, writeFileSync } from 'node:fs'
+import { cp, rm } from 'node:fs/promises'
 import { deferred } from '@ottla/base'
 import pg from 'pg'
 import type { CertifiedKey } from './certificates.ts'
@@ -30,6 +31,7 @@ const ACCESS = [
   'host all,replication postgres 127.0.0.1/32 trust',
   'hostssl all certified 127.0.0.1/32 cert',
   'hostssl all encrypted 127.0.0.1/32 scram-sha-256',
+  'host all kerberized 127.0.0.1/32 gss',
   `host all ${ROLE.user} 127.0.0.1/32 scram-sha-256`,
 ]
 
@@ -44,9 +46,10 @@ class Daemon {
   readonly exited: Promise<void>
   log = ''
 
-  constructor(command: string, args: readonly string[]) {
+  constructor(command: string, args: readonly string[], variables: Readonly<Record<string, string>> = {}) {
+    const env = { ...process.env, ...variables }
     const user = IS_ROOT ? { uid: NOBODY, gid: NOBODY } : {}
-    this.child = spawn(command, args, { ...user, cwd: '/', stdio: ['ignore', 'ignore', 'pipe'] })
+    this.child = spawn(command, args, { ...user, env, cwd: '/', stdio: ['ignore', 'ignore', 'pipe'] })
     const { promise, resolve, reject } = deferred<void>()
     running.add(this)
     this.child.stderr!.on('data', (chunk: Buffer) => {
@@ -133,7 +136,7 @@ export class PostgresServer implements AsyncDisposable {
   static async start({ tls }: PostgresOptions = {}): Promise<PostgresServer> {
     template ??= initdb()
     const directory = new TempDirectory('postgres')
-    cpSync((await template).path, directory.path, { recursive: true })
+    await cp((await template).path, directory.path, { recursive: true })
     if (tls !== undefined) {
       copyFileSync(tls.cert, directory.of('server.crt'))
       copyFileSync(tls.key, directory.of('server.key'))
@@ -211,9 +214,13 @@ export class PostgresServer implements AsyncDisposable {
     await this.sql('SELECT pg_promote()')
   }
 
-  /** Starts the process with the existing data. Resolves when it accepts connections. */
-  async launch(): Promise<void> {
-    const daemon = new Daemon(postgresProgram('postgres'), ['-D', this.#directory.path, '-p', `${this.port}`])
+  /** Starts the process with the existing data, and with additional environment variables. Resolves when it accepts connections. */
+  async launch(variables: Readonly<Record<string, string>> = {}): Promise<void> {
+    const daemon = new Daemon(
+      postgresProgram('postgres'),
+      ['-D', this.#directory.path, '-p', `${this.port}`],
+      variables,
+    )
     this.#daemon = daemon
     await untilServing(daemon, () => this.sql('SELECT'))
   }
@@ -246,6 +253,8 @@ export class PostgresServer implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.crash()
+    // A synchronous removal would stall the tests that run beside this one.
+    await rm(this.#directory.path, { recursive: true, force: true })
     this.#directory[Symbol.dispose]()
   }
 }

@@ -1,4 +1,5 @@
 /** A real etcd or PostgreSQL for the scale test, with its load figures. */
+import { systemTimers } from '@ottla/base/time'
 import type { MetadataStore } from '@ottla/metadata'
 import { EtcdMember } from '../../support/etcd-process.ts'
 import { openStore } from '../../support/etcd-store.ts'
@@ -50,7 +51,7 @@ export async function measuredPostgres(): Promise<MeasuredStore> {
   await server.launch()
   const url = postgresUrl(server.address, await server.createSchema())
   return {
-    open: () => openPostgres(url),
+    open: () => openPostgres(url, { timers: systemTimers }),
     async load() {
       const [row] = await server.sql(`SELECT json_build_object(
         'txns', xact_commit, 'puts', tup_inserted + tup_updated,

@@ -62,6 +62,11 @@ export class TcpProxy implements AsyncDisposable {
     for (const socket of this.#sockets) socket.destroy()
   }
 
+  /** Forwards new connections to another port, and keeps the open ones, as happens when a name moves to another server. */
+  redirectNew(port: number): void {
+    this.#port = port
+  }
+
   /** Resumes forwarding, including the stalled bytes. */
   heal(): void {
     this.#mode = 'open'

@@ -1,7 +1,10 @@
 /** Tests how the PostgreSQL store connects: wrong settings, passwords, the modes of TLS, and hosts that do not respond. */
 import assert from 'node:assert/strict'
+import { copyFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
 import { inspect } from 'node:util'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { StoreUnavailable } from '@ottla/metadata'
 import { CertificateAuthority } from '../../support/certificates.ts'
 import { needs } from '../../support/debian.ts'
 import { committed, committedInTheEnd } from '../../support/etcd-store.ts'
@@ -46,6 +49,7 @@ describe('access to PostgreSQL', await needs('postgresql', 'openssl'), () => {
     await refused(postgresUrl(`${plain.address},${secure.address}`, schema), broken(/separate PostgreSQL servers/))
     await refused(`${url}&sslmode=require`, broken(/does not support SSL/))
     await refused(`${url}&channel_binding=require`, broken(/needs SCRAM over TLS/))
+    await refused(url.replace(ROLE.user, 'kerberized'), broken(/pg_hba.conf asks this role for a password/))
     await secure.sql(`DROP SCHEMA ${schema}`)
     assert.deepEqual(await plain.sql("SELECT FROM pg_class WHERE relname LIKE 'ottla%'"), [])
   })
@@ -123,6 +127,46 @@ describe('access to PostgreSQL', await needs('postgresql', 'openssl'), () => {
     }
   })
 
+  test('each connection reads the file of the trusted certificates', async () => {
+    using directory = new TempDirectory('roots')
+    using other = await CertificateAuthority.make()
+    const file = directory.of('roots.pem')
+    copyFileSync(ca.cert, file)
+    const url = `${postgresUrl(secure.address, await secure.createSchema())}&sslmode=verify-full&sslrootcert=${file}`
+    await using store = await openPostgres(url)
+    copyFileSync(other.cert, file)
+    await waitUntil('the server to be distrusted', async () => {
+      await secure.sql("SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = 'ottla'")
+      return await store.read('').then(
+        () => false,
+        (error: Error) => /certificate/.test(error.message),
+      )
+    })
+    copyFileSync(ca.cert, file)
+    await committedInTheEnd(store, 'a', '1')
+  })
+
+  test('no connection stays idle, so none is silently dropped by a gateway', async () => {
+    const url = `${postgresUrl(plain.address, await plain.createSchema())}&application_name=turns`
+    await using store = await openPostgres(url)
+    await Promise.all([store.read('a'), store.read('a'), store.read('a')])
+    const [{ since }] = (await plain.sql('SELECT now()::text AS since')) as [{ since: string }]
+    const idle = `SELECT FROM pg_stat_activity WHERE application_name = 'turns' AND query_start < '${since}'`
+    await waitUntil('the periodic requests to use each connection', async () => (await plain.sql(idle)).length === 0)
+  })
+
+  test('a request that gets no connection in time names the server once', async () => {
+    await using proxy = await TcpProxy.to(plain.port)
+    const timers = new FakeTime()
+    const url = `${postgresUrl(proxy.address, await plain.createSchema())}&connect_timeout=5`
+    await using store = await openPostgres(url, { timers })
+    proxy.stall()
+    const reads = Promise.allSettled(Array.from({ length: 5 }, () => store.read('')))
+    const reasons = (await timers.until(reads)).map((read) => read.status === 'rejected' && read.reason.message)
+    for (const reason of reasons)
+      assert.match(reason, /^PostgreSQL at [\d.:]+: no (connection|response) within 5000 ms$/)
+  })
+
   test('an attempt to connect to a silent host ends at its timeout, and the next host is used', async () => {
     await using silent = await TcpProxy.to(plain.port)
     silent.mute()
@@ -133,7 +177,13 @@ describe('access to PostgreSQL', await needs('postgresql', 'openssl'), () => {
       message: /no connection within 1000 ms/,
     })
     await waitUntil('the socket to be closed', () => silent.connections === 0)
-    await using store = await openPostgres(postgresUrl(`${silent.address},${plain.address}`, schema) + options)
-    await committed(store, 'a', '1')
+    // On a busy machine, the second host may miss this short timeout too.
+    await using store = await waitUntil('the second host', () =>
+      openPostgres(postgresUrl(`${silent.address},${plain.address}`, schema) + options).then(
+        (found) => ({ found }),
+        (error) => (error instanceof StoreUnavailable ? { missing: error.message } : Promise.reject(error)),
+      ),
+    )
+    await committedInTheEnd(store, 'a', '1')
   })
 })

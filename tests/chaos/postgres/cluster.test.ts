@@ -6,12 +6,13 @@ import { createTopics } from '@ottla/client/admin'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { needs } from '../../support/debian.ts'
-import { EtcdMember } from '../../support/etcd-process.ts'
+import { EtcdMember, freePorts } from '../../support/etcd-process.ts'
 import { ottlaAt } from '../../support/ottla-command.ts'
 import { PostgresServer, ROLE } from '../../support/postgres-process.ts'
 import { postgresUrl } from '../../support/postgres-store.ts'
 import { OTTLA, succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { Load } from '../etcd/load.ts'
 import { TcpProxy } from '../etcd/tcp-proxy.ts'
 
@@ -25,13 +26,14 @@ test(
     const schema = await primary.createSchema()
     const link = stack.use(await TcpProxy.to(primary.port))
     const standby = stack.use(await primary.startStandby(link.port))
-    const postgres = postgresUrl(`${primary.address},${standby.address}`, schema)
+    const postgres = `${postgresUrl(`${primary.address},${standby.address}`, schema)}&connect_timeout=5`
     const dataDir = stack.use(new TempDirectory('moves')).path
 
     // The brokers must outlive the load, which waits for its last record.
     const brokers = stack.use(new AsyncDisposableStack())
-    let broker = brokers.use(await BrokerProcess.start({ dataDir }))
-    const listen = broker.bootstrap
+    // Another process could take an ephemeral port while the broker restarts.
+    const listen = `127.0.0.1:${(await freePorts(1))[0]}`
+    let broker = brokers.use(await BrokerProcess.start({ dataDir, listen }))
     const ottla = ottlaAt(listen)
     const client = stack.use(await openClient({ bootstrap: listen }))
     await createTopics(client, [{ name: 't', partitions: 1 }])
@@ -59,8 +61,16 @@ test(
     await createTopics(client, [{ name: 'lost', partitions: 1, configs: { 'retention.ms': '-1' } }])
     await primary.crash()
     await load.more(5)
+    // The command starts before the broker can notice the loss.
+    broker.signal('SIGSTOP')
     await standby.promote()
-    assert.match(await recover(postgres), /metadata in PostgreSQL is older than the disk of broker 1.*2 topics/s)
+    const resume = async (): Promise<void> => {
+      const asked = "SELECT FROM pg_stat_activity WHERE application_name = 'recover' AND query LIKE '%\"seen\":{%'"
+      const hasAsked = async () => (await standby.sql(asked)).length > 0
+      await waitUntil('the command to wait for the hold', hasAsked).finally(() => broker.signal('SIGCONT'))
+    }
+    const [plan] = await Promise.all([recover(`${postgres}&application_name=recover`), resume()])
+    assert.match(plan, /metadata in PostgreSQL is older than the disk of broker 1.*2 topics/s)
     assert.match(await ottla(['topic', 'describe', 'lost']), /retention\.ms\W+-1/)
     await load.stop()
     assert.deepEqual(await readValues(client, 't'), load.acknowledged)

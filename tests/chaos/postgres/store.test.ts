@@ -44,6 +44,7 @@ function fixtureOf(way: () => { readonly port: number; readonly options: string 
       const { schema, proxy } = opened.get(store)!
       proxy.disconnect()
       const reopened = await open(schema)
+      await server.sql(`UPDATE ${schema}.ottla_leases SET ttl_ms = 100`, DATABASE)
       const leases = () => server.sql(`SELECT FROM ${schema}.ottla_leases`, DATABASE)
       await waitUntil('the leases of the dead process to expire', async () => (await leases()).length === 0)
       return reopened
@@ -68,6 +69,7 @@ function fixtureOf(way: () => { readonly port: number; readonly options: string 
         DATABASE,
       )
     },
+    leaseTtlMs: 12_000,
     settle: () => systemTimers.sleep(20),
   }
 }

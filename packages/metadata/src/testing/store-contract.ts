@@ -12,6 +12,8 @@ export interface StoreFixture {
   loseNextResponse?(store: MetadataStore): Promise<void>
   /** Expires the lease, as if its holder had stopped renewing it. Present only if the store's leases can expire. */
   endLease?(store: MetadataStore, lease: Lease): Promise<void>
+  /** The TTL of each lease. A store that runs in real time needs one that a busy machine does not reach. Default: 1000. */
+  readonly leaseTtlMs?: number
   /** Waits briefly for asynchronous effects. */
   settle?(): Promise<void>
 }
@@ -45,6 +47,7 @@ async function until(isThere: () => boolean | Promise<boolean>, settle: StoreFix
 }
 
 export function storeContract(name: string, fixture: StoreFixture): void {
+  const { leaseTtlMs = 1000 } = fixture
   describe(`${name} satisfies the metadata store contract`, () => {
     it('reads committed entries by prefix, in key order', async () => {
       await using store = await fixture.open()
@@ -147,7 +150,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
 
     it('deletes the keys of a released lease in a separate revision', async () => {
       await using store = await fixture.open()
-      const lease = await store.lease(1000)
+      const lease = await store.lease(leaseTtlMs)
       await committed(store, put('stays', '1'))
       const revision = await committed(store, { ...put('goes', '1'), lease })
       await lease.release()
@@ -160,7 +163,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
 
     it('detaches a key from its lease when the key is written without a lease', async () => {
       await using store = await fixture.open()
-      const lease = await store.lease(1000)
+      const lease = await store.lease(leaseTtlMs)
       await committed(store, { ...put('a', '1'), lease })
       await committed(store, put('a', '2'))
       await lease.release()
@@ -169,14 +172,14 @@ export function storeContract(name: string, fixture: StoreFixture): void {
 
     it('rejects commits with a lease that is no longer live', async () => {
       await using store = await fixture.open()
-      const lease = await store.lease(1000)
+      const lease = await store.lease(leaseTtlMs)
       await lease.release()
       assert.deepEqual(await store.commit({ ...put('a', '1'), lease }), { type: 'conflict' })
     })
 
     it('rejects delete-only commits with a lease that is no longer live', async () => {
       await using store = await fixture.open()
-      const lease = await store.lease(1000)
+      const lease = await store.lease(leaseTtlMs)
       await committed(store, put('a', '1'))
       await lease.release()
       assert.deepEqual(await store.commit({ ifRevision: [], puts: [], deletes: ['a'], lease }), { type: 'conflict' })
@@ -185,7 +188,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
 
     it('isLive returns false as soon as the lease is released', async () => {
       await using store = await fixture.open()
-      const lease = await store.lease(1000)
+      const lease = await store.lease(leaseTtlMs)
       assert.equal(lease.isLive(), true)
       await lease.release()
       assert.equal(lease.isLive(), false)
@@ -193,10 +196,10 @@ export function storeContract(name: string, fixture: StoreFixture): void {
 
     it('assigns strictly increasing epochs to leases', async () => {
       await using store = await fixture.open()
-      await using first = await store.lease(1000)
-      await using second = await store.lease(1000)
+      await using first = await store.lease(leaseTtlMs)
+      await using second = await store.lease(leaseTtlMs)
       await committed(store, put('a', '1'))
-      await using third = await store.lease(1000)
+      await using third = await store.lease(leaseTtlMs)
       assert.ok(first.epoch < second.epoch && second.epoch < third.epoch)
     })
 
@@ -272,7 +275,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
     const mortal = endLease === undefined ? { skip: 'its leases last as long as the store' } : {}
     it('signals the loss of an expired lease only after its keys have been deleted', mortal, async () => {
       await using store = await fixture.open()
-      const lease = await store.lease(1000)
+      const lease = await store.lease(leaseTtlMs)
       await committed(store, { ...put('goes', '1'), lease })
       await endLease?.(store, lease)
       await until(() => lease.lost.aborted, settle)
@@ -283,7 +286,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
 
     it('retains commits across a crash, and drops the leases of the crashed process', async () => {
       const store = await fixture.open()
-      const lease = await store.lease(1000)
+      const lease = await store.lease(leaseTtlMs)
       await committed(store, put('stays', '1'))
       const revision = await committed(store, { ...put('goes', '1'), lease })
       await using reopened = await fixture.reopenAfterCrash(store)
@@ -293,12 +296,12 @@ export function storeContract(name: string, fixture: StoreFixture): void {
         ['stays'],
       )
       assert.equal(after, revision + 1)
-      assert.ok((await reopened.lease(1000)).epoch > lease.epoch, 'a lease epoch is never reused')
+      assert.ok((await reopened.lease(leaseTtlMs)).epoch > lease.epoch, 'a lease epoch is never reused')
     })
 
     it('releases its leases on disposal, and disposal is idempotent', async () => {
       const store = await fixture.open()
-      const lease = await store.lease(1000)
+      const lease = await store.lease(leaseTtlMs)
       await store[Symbol.asyncDispose]()
       await store[Symbol.asyncDispose]()
       assert.equal(lease.lost.aborted, true)
