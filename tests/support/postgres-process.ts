@@ -4,7 +4,6 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { appendFileSync, chmodSync, copyFileSync, readFileSync, writeFileSync } from 'node:fs'
-import { cp, rm } from 'node:fs/promises'
 import { deferred } from '@ottla/base'
 import pg from 'pg'
 import type { CertifiedKey } from './certificates.ts'
@@ -136,7 +135,8 @@ export class PostgresServer implements AsyncDisposable {
   static async start({ tls }: PostgresOptions = {}): Promise<PostgresServer> {
     template ??= initdb()
     const directory = new TempDirectory('postgres')
-    await cp((await template).path, directory.path, { recursive: true })
+    // Copying or removing a thousand files in this process would stall the tests that run beside this one.
+    await succeed('cp', ['-R', `${(await template).path}/.`, directory.path])
     if (tls !== undefined) {
       copyFileSync(tls.cert, directory.of('server.crt'))
       copyFileSync(tls.key, directory.of('server.key'))
@@ -253,8 +253,7 @@ export class PostgresServer implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.crash()
-    // A synchronous removal would stall the tests that run beside this one.
-    await rm(this.#directory.path, { recursive: true, force: true })
+    await succeed('rm', ['-rf', this.#directory.path])
     this.#directory[Symbol.dispose]()
   }
 }

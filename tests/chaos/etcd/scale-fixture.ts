@@ -187,7 +187,8 @@ export class ScaleFixture implements AsyncDisposable {
 
   async #stop(id: number): Promise<void> {
     const { broker, disk } = this.#incarnations.get(id)!
-    await broker![Symbol.asyncDispose]()
+    // A broker that has failed to start must not hide its error behind another.
+    await broker?.[Symbol.asyncDispose]()
     disk.end()
     this.#incarnations.delete(id)
   }

@@ -4,7 +4,6 @@ import { copyFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
 import { inspect } from 'node:util'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
-import { StoreUnavailable } from '@ottla/metadata'
 import { CertificateAuthority } from '../../support/certificates.ts'
 import { needs } from '../../support/debian.ts'
 import { committed, committedInTheEnd } from '../../support/etcd-store.ts'
@@ -15,7 +14,7 @@ import { waitUntil } from '../../support/wait-until.ts'
 import { TcpProxy } from '../etcd/tcp-proxy.ts'
 
 async function refused(url: string, expected: { name: string; message: RegExp }): Promise<void> {
-  const opening = openPostgres(url).then((store) => store[Symbol.asyncDispose]())
+  const opening = openPostgres(url, { startMsMax: 0 }).then((store) => store[Symbol.asyncDispose]())
   await assert.rejects(opening, expected)
   const error = await opening.catch((thrown) => thrown)
   assert.doesNotMatch(inspect(error, { depth: null, showHidden: true }), /secret/)
@@ -155,6 +154,18 @@ describe('access to PostgreSQL', await needs('postgresql', 'openssl'), () => {
     await waitUntil('the periodic requests to use each connection', async () => (await plain.sql(idle)).length === 0)
   })
 
+  test('the opening waits for a server that is unavailable at first', async () => {
+    await using proxy = await TcpProxy.to(plain.port)
+    proxy.mute()
+    const url = `${postgresUrl(proxy.address, await plain.createSchema())}&sslmode=disable`
+    const opening = openPostgres(url, { startMsMax: 60_000 })
+    await waitUntil('the first attempt', () => proxy.requestBytes > 0)
+    proxy.disconnect()
+    proxy.heal()
+    await using store = await opening
+    assert.equal(await committed(store, 'a', '1'), 1)
+  })
+
   test('a request that gets no connection in time names the server once', async () => {
     await using proxy = await TcpProxy.to(plain.port)
     const timers = new FakeTime()
@@ -177,13 +188,8 @@ describe('access to PostgreSQL', await needs('postgresql', 'openssl'), () => {
       message: /no connection within 1000 ms/,
     })
     await waitUntil('the socket to be closed', () => silent.connections === 0)
-    // On a busy machine, the second host may miss this short timeout too.
-    await using store = await waitUntil('the second host', () =>
-      openPostgres(postgresUrl(`${silent.address},${plain.address}`, schema) + options).then(
-        (found) => ({ found }),
-        (error) => (error instanceof StoreUnavailable ? { missing: error.message } : Promise.reject(error)),
-      ),
-    )
+    const url = postgresUrl(`${silent.address},${plain.address}`, schema) + options
+    await using store = await openPostgres(url, { startMsMax: 60_000 })
     await committedInTheEnd(store, 'a', '1')
   })
 })

@@ -63,7 +63,7 @@ async function startPair(stack: AsyncDisposableStack) {
   const link = stack.use(await TcpProxy.to(primary.port))
   const standby = stack.use(await primary.startStandby(link.port))
   const open = async (...hosts: readonly { address: string }[]) =>
-    stack.use(await openPostgres(postgresUrl(hosts.map(({ address }) => address).join(','), schema)))
+    stack.use(await openPostgres(postgresUrl(hosts.map(({ address }) => address).join(','), schema), { startMsMax: 0 }))
   return { primary, standby, link, schema, open }
 }
 

@@ -5,7 +5,7 @@
 import { assert, deferred, type Random } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { BackgroundThreads } from '@ottla/base/threads'
-import { type Clock, pause, type Timers } from '@ottla/base/time'
+import { type Clock, pause, retry, type Timers } from '@ottla/base/time'
 import { Leases } from './leases/leases.ts'
 import {
   assertCommittable,
@@ -45,6 +45,8 @@ export interface PostgresStoreOptions {
   readonly backgroundThreads: BackgroundThreads
   readonly logger: Logger
   readonly historyRevisionsMax?: number
+  /** How long the opening is retried while the server is unavailable. Default: 10 s, as with etcd. */
+  readonly startMsMax?: number
 }
 
 /** A watch polls soon after a change, because changes come in series, and doubles the interval while nothing changes. */
@@ -52,6 +54,7 @@ const POLL_MS_MIN = 10
 const POLL_MS_MAX = 100
 /** The backoff after a failed request. */
 const RETRY_MS = 250
+const START_MS_MAX = 10_000
 const SWEEP_INTERVAL_MS = 500
 /** Shorter than a session, so that a broker leaves a former primary before its lease expires on the new one. */
 const SURVEY_INTERVAL_MS = 5_000
@@ -68,11 +71,16 @@ export async function openPostgresStore(options: PostgresStoreOptions): Promise<
     return store
   } catch (error) {
     await store[Symbol.asyncDispose]()
-    const cause = error instanceof StoreUnavailable ? error.cause : error
-    if (!(cause instanceof PostgresError)) throw error
+    const cause = postgresErrorOf(error)
+    if (cause === null) throw error
     const message = `Cannot use the metadata store: ${cause.message}`
     throw cause.isMisconfigured ? new StoreBroken(message) : new StoreUnavailable(message)
   }
+}
+
+function postgresErrorOf(error: unknown): PostgresError | null {
+  const cause = error instanceof StoreUnavailable ? error.cause : error
+  return cause instanceof PostgresError ? cause : null
 }
 
 export class PostgresStore implements MetadataStore {
@@ -101,9 +109,10 @@ export class PostgresStore implements MetadataStore {
   }
 
   async start(): Promise<void> {
-    const { isInstalled } = await this.#channel.survey()
-    if (!isInstalled) await this.#channel.run(installStatements(this.#options.target.schema))
-    await this.#request({ op: 'status' })
+    const { clock, timers, startMsMax = START_MS_MAX } = this.#options
+    const deadline = { clock, atMs: clock.monotonicMs() + startMsMax }
+    const canRetry = (error: unknown): boolean => postgresErrorOf(error)?.isMisconfigured === false
+    await retry(() => this.#install(), { timers, deadline, canRetry, backoffMs: () => RETRY_MS })
     this.#leases.prepare()
     this.#background = Promise.all([this.#expireLeases(), this.#followPrimary()])
   }
@@ -184,6 +193,12 @@ export class PostgresStore implements MetadataStore {
     await this.#leases[Symbol.asyncDispose]()
     this.#channel[Symbol.dispose]()
     await this.#background
+  }
+
+  async #install(): Promise<void> {
+    const { isInstalled } = await this.#channel.survey()
+    if (!isInstalled) await this.#channel.run(installStatements(this.#options.target.schema))
+    await this.#request({ op: 'status' })
   }
 
   /** Rejects with StoreUnavailable, after which a write may have been applied, or with StoreBroken. */
