@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { afterResponse } from './seen-state.ts'
+import { afterResponse, serverOf } from './seen-state.ts'
 
 const mark = (revision: number) => ({ revision, token: `token ${revision}`, generation: 'g' })
 const at = (server: string, revision: number) => ({ server, mark: mark(revision) })
@@ -16,6 +16,17 @@ for (const [name, current, sent, response, expected] of [
 ] as const) {
   test(`a response that ${name}`, () => assert.deepEqual(afterResponse(current, { sent, response }), expected))
 }
+
+test('a server is another one after a restart or a promotion, even if it hides its lineage', () => {
+  const heads = [
+    { lineage: '7/1', started: '10' },
+    { lineage: '7/1', started: '20' },
+    { lineage: '7/2', started: '20' },
+    { lineage: null, started: '10' },
+    { lineage: null, started: '20' },
+  ]
+  assert.equal(new Set([...heads, ...heads].map(serverOf)).size, heads.length)
+})
 
 test('a response without a new revision keeps the mark, so that it wakes no watch', () => {
   const current = at('a', 5)
