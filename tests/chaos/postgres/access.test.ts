@@ -14,7 +14,7 @@ import { waitUntil } from '../../support/wait-until.ts'
 import { TcpProxy } from '../etcd/tcp-proxy.ts'
 
 async function refused(url: string, expected: { name: string; message: RegExp }): Promise<void> {
-  const opening = openPostgres(url, { startMsMax: 0 }).then((store) => store[Symbol.asyncDispose]())
+  const opening = openPostgres(url, { retryMsMax: 0 }).then((store) => store[Symbol.asyncDispose]())
   await assert.rejects(opening, expected)
   const error = await opening.catch((thrown) => thrown)
   assert.doesNotMatch(inspect(error, { depth: null, showHidden: true }), /secret/)
@@ -113,7 +113,7 @@ describe('access to PostgreSQL', await needs('postgresql', 'openssl'), () => {
     using directory = new TempDirectory('password')
     const file = directory.write('password', [ROLE.password])
     const url = `postgres://ottla@${plain.address}/postgres?schema=${await plain.createSchema()}&password-file=${file}`
-    await using store = await openPostgres(url)
+    await using store = await openPostgres(url, { retryMsMax: 0 })
     await plain.sql("ALTER ROLE ottla PASSWORD 'rotated'")
     try {
       await plain.sql("SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = 'ottla'")
@@ -154,23 +154,25 @@ describe('access to PostgreSQL', await needs('postgresql', 'openssl'), () => {
     await waitUntil('the periodic requests to use each connection', async () => (await plain.sql(idle)).length === 0)
   })
 
-  test('the opening waits for a server that is unavailable at first', async () => {
+  test('the opening and a read each outlast a lost connection', async () => {
     await using proxy = await TcpProxy.to(plain.port)
     proxy.mute()
     const url = `${postgresUrl(proxy.address, await plain.createSchema())}&sslmode=disable`
-    const opening = openPostgres(url, { startMsMax: 60_000 })
+    const opening = openPostgres(url, { retryMsMax: 60_000 })
     await waitUntil('the first attempt', () => proxy.requestBytes > 0)
     proxy.disconnect()
     proxy.heal()
     await using store = await opening
-    assert.equal(await committed(store, 'a', '1'), 1)
+    proxy.disconnect()
+    proxy.heal()
+    assert.deepEqual(await store.read(''), { revision: 0, entries: [] })
   })
 
   test('a request that gets no connection in time names the server once', async () => {
     await using proxy = await TcpProxy.to(plain.port)
     const timers = new FakeTime()
     const url = `${postgresUrl(proxy.address, await plain.createSchema())}&connect_timeout=5`
-    await using store = await openPostgres(url, { timers })
+    await using store = await openPostgres(url, { timers, retryMsMax: 0 })
     proxy.stall()
     const reads = Promise.allSettled(Array.from({ length: 5 }, () => store.read('')))
     const reasons = (await timers.until(reads)).map((read) => read.status === 'rejected' && read.reason.message)
@@ -189,7 +191,7 @@ describe('access to PostgreSQL', await needs('postgresql', 'openssl'), () => {
     })
     await waitUntil('the socket to be closed', () => silent.connections === 0)
     const url = postgresUrl(`${silent.address},${plain.address}`, schema) + options
-    await using store = await openPostgres(url, { startMsMax: 60_000 })
+    await using store = await openPostgres(url, { retryMsMax: 60_000 })
     await committedInTheEnd(store, 'a', '1')
   })
 })

@@ -63,7 +63,7 @@ async function startPair(stack: AsyncDisposableStack) {
   const link = stack.use(await TcpProxy.to(primary.port))
   const standby = stack.use(await primary.startStandby(link.port))
   const open = async (...hosts: readonly { address: string }[]) =>
-    stack.use(await openPostgres(postgresUrl(hosts.map(({ address }) => address).join(','), schema), { startMsMax: 0 }))
+    stack.use(await openPostgres(postgresUrl(hosts.map(({ address }) => address).join(','), schema), { retryMsMax: 0 }))
   return { primary, standby, link, schema, open }
 }
 
@@ -71,7 +71,7 @@ describe('faults of PostgreSQL', { ...(await needs('postgresql', 'gcc')), concur
   test('a crash loses no commit although the role has synchronous_commit=off, and a watch continues', async () => {
     await using server = await PostgresServer.start()
     await server.sql('ALTER ROLE ottla SET synchronous_commit = off')
-    await using store = await openPostgres(postgresUrl(server.address, await server.createSchema()))
+    await using store = await openPostgres(postgresUrl(server.address, await server.createSchema()), { retryMsMax: 0 })
     const watching = valuesUntil(store, 0, 'after')
     await committed(store, 'a', 'before')
     await server.kill()

@@ -45,8 +45,8 @@ export interface PostgresStoreOptions {
   readonly backgroundThreads: BackgroundThreads
   readonly logger: Logger
   readonly historyRevisionsMax?: number
-  /** How long the opening is retried while the server is unavailable. Default: 10 s, as with etcd. */
-  readonly startMsMax?: number
+  /** How long the opening and each read are retried while the server is unavailable. Default: 10 s, as with etcd. */
+  readonly retryMsMax?: number
 }
 
 /** A watch polls soon after a change, because changes come in series, and doubles the interval while nothing changes. */
@@ -54,7 +54,7 @@ const POLL_MS_MIN = 10
 const POLL_MS_MAX = 100
 /** The backoff after a failed request. */
 const RETRY_MS = 250
-const START_MS_MAX = 10_000
+const RETRY_MS_MAX = 10_000
 const SWEEP_INTERVAL_MS = 500
 /** Shorter than a session, so that a broker leaves a former primary before its lease expires on the new one. */
 const SURVEY_INTERVAL_MS = 5_000
@@ -109,17 +109,17 @@ export class PostgresStore implements MetadataStore {
   }
 
   async start(): Promise<void> {
-    const { clock, timers, startMsMax = START_MS_MAX } = this.#options
-    const deadline = { clock, atMs: clock.monotonicMs() + startMsMax }
-    const canRetry = (error: unknown): boolean => postgresErrorOf(error)?.isMisconfigured === false
-    await retry(() => this.#install(), { timers, deadline, canRetry, backoffMs: () => RETRY_MS })
+    await this.#retry(() => this.#install())
     this.#leases.prepare()
     this.#background = Promise.all([this.#expireLeases(), this.#followPrimary()])
   }
 
   async read(prefix: string, { signal }: { signal?: AbortSignal } = {}): Promise<Snapshot> {
     assert(!this.#disposed.signal.aborted, 'Cannot read a disposed store')
-    const { head, rows } = await this.#request({ op: 'read', prefix: encoded(prefix) }, { signal })
+    const { head, rows } = await this.#retry(
+      () => this.#request({ op: 'read', prefix: encoded(prefix) }, { signal }),
+      signal,
+    )
     const entryOf = ([key, value, revision]: EntryRow) => ({ key: decoded(key), value: decoded(value), revision })
     return { revision: head.latest!.revision, entries: (rows as EntryRow[]).map(entryOf) }
   }
@@ -193,6 +193,15 @@ export class PostgresStore implements MetadataStore {
     await this.#leases[Symbol.asyncDispose]()
     this.#channel[Symbol.dispose]()
     await this.#background
+  }
+
+  /** A starting broker and a command end at their first error, so one lost or slow connection must not reach them. */
+  #retry<Result>(attempt: () => Promise<Result>, signal?: AbortSignal): Promise<Result> {
+    const { clock, timers, retryMsMax = RETRY_MS_MAX } = this.#options
+    const deadline = { clock, atMs: clock.monotonicMs() + retryMsMax }
+    const canRetry = (error: unknown): boolean =>
+      postgresErrorOf(error)?.isMisconfigured === false && !this.#disposed.signal.aborted && signal?.aborted !== true
+    return retry(attempt, { timers, deadline, canRetry, backoffMs: () => RETRY_MS })
   }
 
   async #install(): Promise<void> {
