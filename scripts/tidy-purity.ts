@@ -62,7 +62,7 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/metadata/src/store/etcd/connect-attempts.ts': ['@grpc/grpc-js'],
   'packages/metadata/src/store/etcd/etcd-connection.ts': ['@grpc/grpc-js', 'node:net', 'node:tls'],
   'packages/metadata/src/store/etcd/etcd-connection.test.ts': ['node:dns', 'node:http2'],
-  'packages/metadata/src/store/postgres/postgres-connection.ts': ['pg', 'node:net'],
+  'packages/metadata/src/store/postgres/postgres-connection.ts': ['pg', 'node:net', 'node:tls'],
   // An event that must not go unnoticed becomes a process warning if the application does not listen for events.
   'packages/client/src/client-events.ts': ['process'],
   // An environment variable states the form of old Avro decimals for all readers of a process, including unchanged applications.
