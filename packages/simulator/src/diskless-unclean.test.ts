@@ -68,7 +68,7 @@ test('a stale leader continues after a merged segment that ends beyond its log, 
   await cluster.time.run(15_000)
   await cluster.time.until(electLeaders(fixture.client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   await cluster.time.run(10_000)
-  assert.ok(fixture.held(2).isRecovering)
+  assert.ok(fixture.held(2).recovery.isActive)
   await fixture.rebuild()
   await fixture.put(3, 'new')
   await cluster.time.run(120_000)

@@ -239,7 +239,7 @@ test('a leader whose log cannot be reopened after a move gives up its epoch', as
   await time.untilTrue(() => moved.eventCount('log.open-failed') > 0)
   repair()
   await time.untilTrue(() => moved.isIn(SECOND_DIRECTORY))
-  assert.equal(moved.partition!.awaitsNewEpoch, true)
+  assert.equal(moved.partition!.epochs.awaitsBump, true)
   cluster.storeIsDown(false)
   await moved.assertExact()
 })

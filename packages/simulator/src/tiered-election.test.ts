@@ -108,7 +108,7 @@ test('a new leader retries a failed manifest read without waiting for a producer
   assert.ok(mocked.mock.calls.some(({ arguments: [key] }) => key.endsWith(MANIFEST_NAME)))
   mocked.mock.restore()
   await time.run(10_000)
-  assert.equal(w.held(2).isRecovering, false)
+  assert.equal(w.held(2).recovery.isActive, false)
   const send = await sender(w, 2)
   const first = send()
   await time.run(200)

@@ -16,7 +16,7 @@ for (const { from, to } of [
     cluster.objects.isDown = true
     await cluster.time.until(alterPartitionReassignments(w.client, [{ ...TOPIC_PARTITION, replicas: to }]))
     await cluster.time.untilTrue(() => w.held(1)?.isLeader === true)
-    const { isRecovering } = w.held(1)
+    const isRecovering = w.held(1).recovery.isActive
     cluster.objects.isDown = false
     assert.equal(isRecovering, false)
   })

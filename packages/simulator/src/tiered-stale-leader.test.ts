@@ -54,7 +54,7 @@ for (const hasRead of [false, true]) {
     await electStaleReplica(w, async () => {
       // A leader verifies its manifest every ten minutes.
       if (hasRead) await cluster.time.run(610_000)
-      assert.equal(partition.isBelowImportedEpoch, hasRead)
+      assert.equal(partition.epochs.isBelowCopied, hasRead)
     })
     assert.deepEqual(await w.read(), numbers(9))
   })
@@ -154,7 +154,7 @@ test('a re-elected leader reports the remote end offset even if it had cached an
   await time.until(electLeaders(w.client, 'preferred', { partitions: [TOPIC_PARTITION] }))
   await time.run(10_000)
   reads.mock.restore()
-  await time.untilTrue(() => partition.isBelowImportedEpoch)
+  await time.untilTrue(() => partition.epochs.isBelowCopied)
   reads = failReads()
   await w.put(8)
   await time.run(5000)
@@ -164,7 +164,7 @@ test('a re-elected leader reports the remote end offset even if it had cached an
   await time.untilTrue(() => partition.leaderEpoch > leaderEpoch)
   objects.latencyMs.get = 1000
   reads.mock.restore()
-  assert.equal(partition.isRecovering, true)
+  assert.equal(partition.recovery.isActive, true)
   assert.equal((await time.until(listOffsets(w.client, [{ ...TOPIC_PARTITION, at: 'end' }])))[0]!.offset, 9)
 })
 
@@ -295,5 +295,5 @@ test('a new replica refetches the log start offset after its log is reopened, ev
   assert.throws(() => failed.log.roll())
   await time.run(5000)
   assert.notEqual(w.held(2), failed)
-  assert.deepEqual([w.state().isr, w.held(2).knownStartOffset, w.held(3).lowWatermark], [[3, 2], 2, 2])
+  assert.deepEqual([w.state().isr, w.held(2).knownStartOffset, w.held(3).leaderRole!.lowWatermark], [[3, 2], 2, 2])
 })

@@ -192,6 +192,10 @@ export class Log {
   get flushedOffset(): number {
     return this.#writer.flushedOffset
   }
+  /** The leader epoch of the last record; −1 if it is not known, or there are no records. */
+  get lastRecordEpoch(): number {
+    return this.leaderEpochs.epochAt(this.logEndOffset - 1)
+  }
   /** Whether a write or fsync has failed. The log cannot be used until it is reopened. */
   get isOffline(): boolean {
     return this.#state.failure !== null

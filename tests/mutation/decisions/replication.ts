@@ -54,7 +54,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   {
     path: `${PARTITION}/leader/leader-appends.ts`,
     decides: ['acknowledged', 'fenced'],
-    functions: ['append', 'appendMarker', 'forgottenTransaction', 'markerError'],
+    functions: ['append', 'checkSpace', 'appendMarker', 'forgottenTransaction', 'markerError'],
     equivalent: [
       ['producerId >= 0 → true', 'A batch without a producer id has no transaction and no rejected predecessor.'],
       ['producerId >= 0 → true', 'A batch without a producer id has no transaction and no rejected predecessor.'],
@@ -134,7 +134,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   {
     path: `${PARTITION}/storage/leading-epochs.ts`,
     decides: ['fenced'],
-    functions: ['mustWait', 'failedEpochOf', 'copiedEpochOf'],
+    functions: ['awaitsBump', 'isBelowCopied', 'failedEpochOf', 'copiedEpochOf'],
   },
   { path: `${PARTITION}/storage/missing-directories.ts`, decides: ['truncated'], functions: ['mayHave'] },
   {
@@ -230,15 +230,17 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${PARTITION}/partition.ts`,
     tests: ['partition.test.ts', 'partition.acks.test.ts'],
     decides: ['fenced', 'acknowledged'],
-    functions: ['checkLeaderEpoch', 'isLeader', 'appendError', 'checkSpace', 'update'],
+    functions: ['checkLeaderEpoch', 'isLeader', 'appendError', 'update'],
     equivalent: [
       ['claimed < this.#image.leaderEpoch → claimed <= this.#image.leaderEpoch', 'An equal epoch has returned before.'],
       ['{ isExact: false } → {}', 'A missing value is false too.'],
-      [
-        'this.logStart.tiers?.diskless → this.logStart.tiers.diskless',
-        'A diskless partition is tiered, and so has tiers.',
-      ],
     ],
+  },
+  {
+    path: `${PARTITION}/leader-recovery.ts`,
+    tests: ['partition.test.ts'],
+    decides: ['fenced', 'acknowledged'],
+    functions: ['isActive', 'awaitsTakeover', 'rulesChanged', 'commitUploaded'],
   },
   {
     path: `${PARTITION}/opening-rules.ts`,

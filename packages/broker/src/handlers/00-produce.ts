@@ -243,7 +243,8 @@ function appendWhenVerified(producing: Producing, partition: Partition, first: F
   void agreement.catch(() => {}).then(() => partition.batchHold.settled())
   return agreement.then((agreed) => () => {
     const isRejected = typeof agreed === 'object' && 'error' in agreed
-    if (isRejected) partition.noteRejected(sequenceOf(ownedBatch.buffer, ownedBatch.at), agreed.error)
+    if (isRejected)
+      partition.leaderRole?.appends.noteRejected(sequenceOf(ownedBatch.buffer, ownedBatch.at), agreed.error)
     const row = isRejected
       ? failedRow(partition.index, agreed.error, errorMessage(agreed.error))
       : append(producing, partition, { ...first.batch, ...ownedBatch, guard: agreed })
@@ -339,7 +340,8 @@ function checkBatch(
 ): ProducedBatch | Rejection {
   const batch = checkProducedRecords(records, { zstdAllowed: context.apiVersion >= 7 })
   if (partition.leaderRole?.isAbandoned === true) {
-    if (!('error' in batch)) partition.noteRejected(sequenceOf(batch.buffer, batch.at), 'NOT_LEADER_OR_FOLLOWER')
+    if (!('error' in batch))
+      partition.leaderRole.appends.noteRejected(sequenceOf(batch.buffer, batch.at), 'NOT_LEADER_OR_FOLLOWER')
     return rejectionWith('NOT_LEADER_OR_FOLLOWER')
   }
   if ('error' in batch) return batch

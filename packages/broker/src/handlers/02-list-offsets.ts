@@ -169,7 +169,7 @@ async function listOne(
   // This check applies only to leaders. A follower gets its tiered start offset from the leader, and the controller needs the follower's
   // response before it can elect a leader.
   if (partition.isLeader && partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
-  if (request.replicaId !== DEBUG_REPLICA && partition.awaitsTakeover()) return 'NOT_LEADER_OR_FOLLOWER'
+  if (request.replicaId !== DEBUG_REPLICA && partition.recovery.awaitsTakeover()) return 'NOT_LEADER_OR_FOLLOWER'
   // The searches of a client that has timed out would compete with those of its retry.
   if (isSearch(requested) && context.closed.aborted) return 'NOT_LEADER_OR_FOLLOWER'
   const bound = boundOf(partition, request)
@@ -197,7 +197,7 @@ async function find(partition: Partition, timestamp: number, bound: number): Pro
     case LATEST: {
       // A follower returns the epoch of its last record, so that the controller can find the replica with the newest records
       // (replica-log-queries.ts).
-      const leaderEpoch = partition.isLeader ? partition.leaderEpoch : partition.lastRecordEpoch
+      const leaderEpoch = partition.isLeader ? partition.leaderEpoch : partition.log.lastRecordEpoch
       return { offset: bound, timestamp: -1, leaderEpoch }
     }
     case EARLIEST:

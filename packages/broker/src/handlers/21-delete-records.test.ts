@@ -159,7 +159,7 @@ class Leader {
   isLeader = true
   isOffline = false
   logStartOffset = 100
-  lowWatermark = 50
+  leaderRole = { lowWatermark: 50 }
   readonly waiters = new FetchWaiters()
 
   change(change: Partial<Leader>): void {
@@ -173,9 +173,9 @@ test('DeleteRecords completes when followers reach the requested offset, even if
   assert.equal(await deletedEverywhere(new Leader(), { offset: 40, timeoutMs: TIMEOUT_MS, timers }), 50)
   const leader = new Leader()
   const all = deletedEverywhere(leader, { offset: -1, timeoutMs: TIMEOUT_MS, timers })
-  leader.change({ lowWatermark: 99 })
+  leader.change({ leaderRole: { lowWatermark: 99 } })
   await timers.settle()
-  leader.change({ lowWatermark: 100 })
+  leader.change({ leaderRole: { lowWatermark: 100 } })
   assert.equal(await all, 100)
   assert.equal(timers.pendingTimers, 0)
 })

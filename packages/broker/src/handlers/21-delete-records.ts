@@ -67,7 +67,9 @@ async function deleteOne(
   }
 }
 
-type Deleted = Pick<Partition, 'isLeader' | 'isOffline' | 'logStartOffset' | 'lowWatermark' | 'waiters'>
+interface Deleted extends Pick<Partition, 'isLeader' | 'isOffline' | 'logStartOffset' | 'waiters'> {
+  readonly leaderRole: { readonly lowWatermark: number } | null
+}
 
 /**
  * Waits until the records are deleted on every live replica, and on every replica in the ISR or ELR, even if its broker is unavailable.
@@ -86,10 +88,11 @@ export async function deletedEverywhere(
   const { timeoutMs, timers } = options
   const offset = options.offset === -1 ? partition.logStartOffset : options.offset
   const done = deferred<void>()
+  const lowWatermark = (): number => partition.leaderRole?.lowWatermark ?? -1
   const check = (): void => {
     if (!partition.isLeader) done.reject(new ProtocolError('NOT_LEADER_OR_FOLLOWER'))
     else if (partition.isOffline) done.reject(new ProtocolError('KAFKA_STORAGE_ERROR'))
-    else if (partition.lowWatermark >= offset) done.resolve()
+    else if (lowWatermark() >= offset) done.resolve()
   }
   // The waiter is woken when a follower reports a new offset, and when the partition changes.
   const waiter: PartitionListener = { isFollower: true, wake: check }
@@ -103,7 +106,7 @@ export async function deletedEverywhere(
   try {
     check()
     await done.promise
-    return partition.lowWatermark
+    return lowWatermark()
   } finally {
     timeout.cancel()
     again.cancel()

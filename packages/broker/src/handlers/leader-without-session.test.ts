@@ -38,7 +38,7 @@ test('a leader whose broker session has expired keeps committing records while i
   fixture.hasSession = false
   const waiting = producing(fixture)
   await fixture.log.time.run(900)
-  fixture.partition.sessionExpired()
+  fixture.partition.leaderRole?.sessionExpired()
   await fixture.fetch({ version: 18, follower: 2, offset: 1 })
   assert.equal((await fixture.log.finished(waiting)).error, 'NONE')
   assert.equal(fixture.partition.highWatermark, 1)
@@ -88,7 +88,7 @@ test('a leader accepts all produce requests while its broker session is valid', 
   const fixture = await open()
   const waiting = producing(fixture)
   await fixture.log.time.settle()
-  fixture.partition.sessionExpired()
+  fixture.partition.leaderRole?.sessionExpired()
   await fixture.log.time.run(1000)
   await fixture.fetch({ version: 18, follower: 2, offset: 1 })
   assert.equal((await fixture.log.finished(waiting)).error, 'NONE')
@@ -101,7 +101,7 @@ test('a leader whose broker session has expired serves committed records, and th
   const waiting = fixture.begin({ version: 16, offset: 1, maxWaitMs: 30_000 })
   await fixture.log.time.settle()
   fixture.hasSession = false
-  fixture.partition.sessionExpired()
+  fixture.partition.leaderRole?.sessionExpired()
   await fixture.log.time.settle()
   assert.equal(waiting.response, undefined, 'more records may still arrive here')
   await fixture.abandon()
@@ -125,7 +125,7 @@ test('a leader whose broker session has expired still serves a partition that ha
   const fixture = await open(LEADER)
   fixture.hasSession = false
   const waiting = producing(fixture)
-  fixture.partition.sessionExpired()
+  fixture.partition.leaderRole?.sessionExpired()
   assert.equal((await fixture.log.finished(waiting)).error, 'NONE')
   assert.equal(await fixture.errorOf({ offset: 1 }), 'NONE')
   assert.deepEqual(await leadersOf(fixture), [1])

@@ -183,7 +183,7 @@ export async function assemble(
   })
   const onExpired = (): void => {
     ports.probes?.reach('broker.session-expired')
-    for (const partition of partitions.all()) partition.sessionExpired()
+    for (const { leaderRole } of partitions.all()) leaderRole?.sessionExpired()
   }
   const session = new LeasedSession({ clock, timers, onExpired })
   const confirm = (): Promise<boolean> => confirmSession(brokerId, { store, watcher, session })

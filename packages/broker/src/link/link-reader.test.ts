@@ -18,8 +18,7 @@ const EMPTY = {
   logStartOffset: 0,
   logEndOffset: 0,
   highWatermark: 0,
-  lastRecordEpoch: -1,
-  log: { isUsable: true },
+  log: { isUsable: true, lastRecordEpoch: -1 },
 }
 
 /** Creates an empty mirror partition that this broker leads. `steps` records each appended batch and the end of mirroring. */
@@ -27,6 +26,7 @@ function ledMirror(fields: object): { partition: Partition; steps: string[] } {
   const steps: string[] = []
   const log = {
     logEndOffset: 0,
+    lastRecordEpoch: -1,
     producers: { described: () => [] },
     append: () => steps.push('end'),
     appendAsFollower: () => steps.push('append'),

@@ -388,13 +388,13 @@ export class LinkReader implements AsyncDisposable {
 /**
  * Appends a batch from the source cluster, preserving its offset and leader epoch. The caller has checked that the batch is complete.
  * Rejects it with UNKNOWN_LEADER_EPOCH until the controller has raised the partition's leader epoch above the batch's: see
- * `Partition.isBelowImportedEpoch`.
+ * `LeadingEpochs.isBelowCopied`.
  */
 function appendMirrored(partition: Partition, batch: Buffer): BatchRejection | null {
   const error = copyError(partition, batch)
-  if (error === 'UNKNOWN_LEADER_EPOCH') partition.needsEpochAbove(batchLeaderEpoch(batch, 0))
+  if (error === 'UNKNOWN_LEADER_EPOCH') partition.epochs.needAbove(batchLeaderEpoch(batch, 0))
   if (error !== null) return rejectBatch(error)
-  const noSpace = partition.checkSpace(batch.length)
+  const noSpace = partition.leaderRole!.appends.checkSpace(batch.length)
   if (noSpace !== null) return noSpace
   nullOnStorageFailure(() => partition.log.appendAsFollower(batch, 0))
   return replicate(partition, batchBaseOffset(batch, 0))

@@ -50,7 +50,7 @@ export class Mirror {
 
   /** Sets the fetch position in the source: the mirror's log end offset, or the source's log start offset if that is higher. */
   begin(offset = this.partition.logEndOffset): PartitionPosition {
-    const { topicName: topic, index: partition, log, logEndOffset, lastRecordEpoch } = this.partition
+    const { topicName: topic, index: partition, log, logEndOffset } = this.partition
     this.isSkipping = offset > logEndOffset
     this.verifiedOffset = 0
     // Use −1 during a truncation, because the counter is incremented before the log end offset changes.
@@ -58,7 +58,7 @@ export class Mirror {
     const position = new PartitionPosition({ topic, partition, offset, untilOffset: Number.POSITIVE_INFINITY })
     position.topicId = this.sourceId
     // Send the last leader epoch, so that the source can report if it lacks records that the mirror has.
-    if (offset > 0 && !this.isSkipping) position.lastEpoch = lastRecordEpoch
+    if (offset > 0 && !this.isSkipping) position.lastEpoch = log.lastRecordEpoch
     this.position = position
     this.#responseCount = 0
     this.#respondedMs = this.#clock.monotonicMs()
@@ -69,10 +69,13 @@ export class Mirror {
 
   /** Returns the batches that fill the gap below `offset`, where the source has deleted records (possibly all of its records). */
   gapBefore(offset: number): Buffer[] {
-    const { log, logEndOffset, lastRecordEpoch } = this.partition
+    const { log, logEndOffset } = this.partition
     if (offset <= logEndOffset) return []
     const [producers, timestampMs] = [log.producers.described(), this.#clock.wallMs()]
-    return gapBatches({ first: logEndOffset, last: offset - 1 }, { producers, lastRecordEpoch, timestampMs })
+    return gapBatches(
+      { first: logEndOffset, last: offset - 1 },
+      { producers, lastRecordEpoch: log.lastRecordEpoch, timestampMs },
+    )
   }
 
   /** Whether the log was reset since mirroring began. That happens when a tiered log is reset to the end of its remote records. */
@@ -148,6 +151,6 @@ export class Mirror {
   /** Whether the local log is empty, and this leader does not know yet whether the object store has records. */
   get #awaitsManifest(): boolean {
     const { logStartOffset, logEndOffset, logStart } = this.partition
-    return logStartOffset === logEndOffset && (logStart.isUnknown || this.partition.awaitsTakeover())
+    return logStartOffset === logEndOffset && (logStart.isUnknown || this.partition.recovery.awaitsTakeover())
   }
 }

@@ -35,7 +35,7 @@ import {
   requiredOffsetOf,
   stoppedEpochOf,
 } from './opening-rules.ts'
-import { type ClosedReplica, Partition, type PartitionCluster } from './partition.ts'
+import { type ClosedReplica, Partition, type PartitionPorts } from './partition.ts'
 import type { RemoteStorage } from './remote/remote-records.ts'
 import type { DiskReserves } from './storage/disk-reserve.ts'
 import { failedEpochOf } from './storage/leading-epochs.ts'
@@ -79,7 +79,7 @@ export interface LogOpenerHost {
   readonly removals: DelayedRemovals
   readonly health: DirectoryHealth
   readonly reserves: DiskReserves
-  readonly cluster: () => PartitionCluster
+  readonly ports: () => PartitionPorts
   readonly settings: () => TopicSettings
   /** The partition in the latest image; null if this broker has no replica of it. */
   readonly replicaOf: (topicId: Uuid, index: number) => Replica | null
@@ -343,7 +343,7 @@ export class LogOpener implements AsyncDisposable {
   async #open(replica: Replica, beforeMove: ClosedReplica | undefined): Promise<void> {
     const { topic, image } = replica
     if (this.#isMissing(replica)) return this.#offline.failed(keyOfReplica(replica))
-    const { disk, random, brokerId } = this.#options
+    const { disk, random } = this.#options
     const { partitionDirectories, heldAt, settings } = this.#host
     const segmentJitter = random.float()
     const partitionName = { topicName: topic.name, index: image.index }
@@ -376,9 +376,7 @@ export class LogOpener implements AsyncDisposable {
       topicId: topic.id,
       image,
       rules: settings().rules(topic),
-      localBrokerId: brokerId,
-      clock: this.#options.clock,
-      timers: this.#options.timers,
+      ports: this.#host.ports(),
       onOffline: this.#host.onOffline,
       failedEpoch:
         failed?.epochs.failed ??
@@ -402,7 +400,6 @@ export class LogOpener implements AsyncDisposable {
       remoteStartOffset: remoteStarts.get(topic.name, image.index),
       hasEarlierTier: directory.checkpoints.hasEarlierTier({ topic: topic.name, partition: image.index }, topic.tierId),
       remoteStorage: this.#options.remoteStorage?.() ?? null,
-      cluster: this.#host.cluster(),
       log: {
         ...this.#options,
         removals: this.#host.removals,

@@ -6,6 +6,7 @@ import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { RetainedSegment } from '@ottla/storage'
 import type { RemoteStorage, TieredPartition } from './remote/remote-records.ts'
 import { Tiers } from './remote/tiers.ts'
+import type { DisklessRecords } from './storage/diskless-records.ts'
 
 interface StartingPartition extends TieredPartition {
   readonly isTiered: boolean
@@ -36,6 +37,11 @@ export class LogStart {
   /** The partition's storage tiers, or null if it is not tiered. */
   get tiers(): Tiers | null {
     return this.#tiers
+  }
+
+  /** See `Tiers`. Null if the partition has no tiers. */
+  get diskless(): DisklessRecords | null {
+    return this.#tiers?.diskless ?? null
   }
 
   /** See `Tiers.isStartUnknown`. */

@@ -19,7 +19,8 @@ export function ownReplicaLog(
   const partition = partitions.find(topicId, index)
   if (partition?.isOffline ?? partitions.isOffline(topicId, index)) return 'failed'
   if (partition === undefined || partition.leaderEpoch !== leaderEpoch || !partition.log.isUsable) return undefined
-  const { logStartOffset, logEndOffset, lastRecordEpoch } = partition
+  const { logStartOffset, logEndOffset } = partition
+  const { lastRecordEpoch } = partition.log
   return {
     startOffset: logStartOffset,
     endOffset: logEndOffset,

@@ -9,7 +9,7 @@ import { brokerConfig } from '../testing/broker-fixture.ts'
 import { LEADER, PartitionFixture } from '../testing/partition-fixture.ts'
 import { OutOfSpaceError } from './follower/followed-partition.ts'
 import { rejectBatch } from './leader/batch-validation.ts'
-import { sequenceOf } from './leader/rejected-batches.ts'
+import type { ExpiredAppends } from './leader/expired-appends.ts'
 import type { RemoteRecords } from './remote/remote-records.ts'
 import { DiskReserve } from './storage/disk-reserve.ts'
 import type { DisklessRecords, StoringBatch } from './storage/diskless-records.ts'
@@ -91,14 +91,14 @@ test('a replica whose log failed can lead again only in a later epoch, unless it
   const fixture = await PartitionFixture.open({ image, failedEpoch: 4 })
   const { partition } = fixture
   assert.deepEqual(
-    [partition.isLeader, partition.awaitsNewEpoch, fixture.rejection(1)],
+    [partition.isLeader, partition.epochs.awaitsBump, fixture.rejection(1)],
     [false, true, 'NOT_LEADER_OR_FOLLOWER'],
   )
   // An ISR change does not start a new leader epoch.
   partition.update({ ...image, isr: [1, 2], partitionEpoch: 5 })
   assert.equal(fixture.rejection(1), 'NOT_LEADER_OR_FOLLOWER')
   partition.update({ ...image, leaderEpoch: 5, partitionEpoch: 6 })
-  assert.deepEqual([partition.isLeader, partition.awaitsNewEpoch], [true, false])
+  assert.deepEqual([partition.isLeader, partition.epochs.awaitsBump], [true, false])
   const produced = fixture.produce(1)
   await fixture.settle()
   assert.equal(produced.outcome, 'done')
@@ -115,13 +115,13 @@ test('requests a leader epoch bump if an imported log has a higher epoch, and a 
   }
   const image = { ...LEADER, replicas: [1, 2], leaderEpoch: 4 }
   const { partition } = await copied(image)
-  assert.deepEqual([partition.isLeader, partition.isBelowImportedEpoch], [false, true])
+  assert.deepEqual([partition.isLeader, partition.epochs.isBelowCopied], [false, true])
   partition.update({ ...image, leaderEpoch: 9, partitionEpoch: 1 })
-  assert.deepEqual([partition.isLeader, partition.isBelowImportedEpoch], [false, true])
+  assert.deepEqual([partition.isLeader, partition.epochs.isBelowCopied], [false, true])
   partition.update({ ...image, leaderEpoch: 10, partitionEpoch: 2 })
-  assert.deepEqual([partition.isLeader, partition.isBelowImportedEpoch], [true, false])
+  assert.deepEqual([partition.isLeader, partition.epochs.isBelowCopied], [true, false])
   const alone = await copied({ ...LEADER, leaderEpoch: 4 })
-  assert.deepEqual([alone.partition.isLeader, alone.partition.isBelowImportedEpoch], [true, true])
+  assert.deepEqual([alone.partition.isLeader, alone.partition.epochs.isBelowCopied], [true, true])
   // Simulate an older controller version, which does not bump the leader epoch.
   alone.partition.update({ ...image, partitionEpoch: 1 })
   assert.equal(alone.partition.isLeader, true)
@@ -317,7 +317,7 @@ for (const [what, open, options, isRecovering] of [
     assert.deepEqual([partition.appendError, calls], [error, isRecovering ? ['now'] : []])
     const brief = [5999, 1].map((ms) => {
       parts.time.advance(ms)
-      return partition.isRecoveringBriefly
+      return partition.recovery.isBrief
     })
     assert.deepEqual(brief, [isRecovering, false])
   })
@@ -329,7 +329,7 @@ test('the recovery counts as brief for six seconds after tiering is enabled', as
   partition.configure(TIERED, { ...partition.log.settings, isTiered: true })
   const brief = [5999, 1].map((ms) => {
     parts.time.advance(ms)
-    return partition.isRecoveringBriefly
+    return partition.recovery.isBrief
   })
   assert.deepEqual(brief, [true, false])
 })
@@ -348,7 +348,7 @@ test('a follower that has caught up is elected without a recovery, and one that 
     )
     partition.update(next(FOLLOWING, { leader: 1, leaderEpoch: 5 }))
     assert.deepEqual(
-      [calls, partition.isRecovering, partition.isNearlyInSync(2)],
+      [calls, partition.recovery.isActive, partition.isNearlyInSync(2)],
       [expected, highWatermark === 11, false],
     )
   }
@@ -357,7 +357,7 @@ test('a follower that has caught up is elected without a recovery, and one that 
 test('committing the uploaded records fails if their start offset cannot be saved', async () => {
   const cluster = { advanceLogStart: () => Promise.reject(new Error('No space')) }
   const { partition } = await reopened({ ...remoteOf([]), remoteStartOffset: 2, cluster })
-  await assert.rejects(partition.commitUploaded({ startOffset: 3, endOffset: 8 }), /No space/)
+  await assert.rejects(partition.recovery.commitUploaded({ startOffset: 3, endOffset: 8 }), /No space/)
 })
 
 test('a recovering leader commits only uploaded records, and the others when the recovery ends', async () => {
@@ -366,14 +366,15 @@ test('a recovering leader commits only uploaded records, and the others when the
   const { parts, partition } = await reopened({ ...remoteOf([]), remoteStartOffset: 2, cluster })
   const events: string[] = []
   partition.waiters.add({ wake: () => void events.push('wake'), changed: () => void events.push('changed') })
-  for (const startOffset of [2, 3]) await parts.finished(partition.commitUploaded({ startOffset, endOffset: 8 }))
+  for (const startOffset of [2, 3])
+    await parts.finished(partition.recovery.commitUploaded({ startOffset, endOffset: 8 }))
   assert.deepEqual([starts, partition.highWatermark], [[3], 8])
-  partition.endRecovery()
+  partition.recovery.end()
   assert.deepEqual([partition.highWatermark, partition.appendError], [10, null])
   events.length = 0
-  partition.beginRecovery()
+  partition.recovery.begin()
   assert.equal(partition.appendError, 'NOT_LEADER_OR_FOLLOWER')
-  partition.endRecovery()
+  partition.recovery.end()
   assert.deepEqual(events, ['changed', 'wake'])
 })
 
@@ -384,9 +385,9 @@ for (const [leaderEpoch, isComplete, outcome] of [
 ] as const) {
   test(`a producer of epoch 4 is ${outcome} in epoch ${leaderEpoch} if the log is ${isComplete ? '' : 'not '}complete`, async () => {
     const one = await reopened({ ...remoteOf([]), image: REPLICATED })
-    one.partition.endRecovery()
+    one.partition.recovery.end()
     const produced = one.produce(-1)
-    if (!isComplete) one.partition.beginRecovery()
+    if (!isComplete) one.partition.recovery.begin()
     one.partition.update(next(REPLICATED, { leaderEpoch }))
     await one.settle()
     assert.equal(produced.outcome, outcome)
@@ -403,14 +404,14 @@ for (const [what, before, after, image, isComplete, expected] of [
     const calls: string[] = []
     const { partition } = await reopened({ ...remoteOf(calls), rules: before, image })
     partition.configure(after, partition.log.settings)
-    assert.deepEqual([partition.isComplete, calls], [isComplete, expected])
+    assert.deepEqual([partition.recovery.completeness.isComplete, calls], [isComplete, expected])
   })
 }
 
 test('a replica that is elected during a truncation accepts no appends, and begins its epoch at the new end of its log', async () => {
   const one = await reopened({ image: FOLLOWING, highWatermark: 10 })
   const { parts, partition } = one
-  const truncating = partition.restartAfter({ startOffset: 6, epochs: [], producers: null })
+  const truncating = partition.recovery.restartAfter({ startOffset: 6, epochs: [], producers: null })
   partition.update(next(FOLLOWING, { leader: 1, leaderEpoch: 5 }))
   assert.equal(one.rejection(1), 'NOT_LEADER_OR_FOLLOWER')
   await parts.finished(truncating)
@@ -432,7 +433,10 @@ for (const [what, change, logEndOffset] of [
     if (change === 'resign') partition.resign()
     else partition.update(next(FOLLOWING, change ?? {}))
     await parts.finished(role.truncateToShared({ epoch: 3, endOffset: 8 }))
-    assert.deepEqual([partition.logEndOffset, partition.lastRecordEpoch], [logEndOffset, logEndOffset === 8 ? 3 : 4])
+    assert.deepEqual(
+      [partition.logEndOffset, partition.log.lastRecordEpoch],
+      [logEndOffset, logEndOffset === 8 ? 3 : 4],
+    )
   })
 }
 
@@ -467,19 +471,6 @@ for (const [image, isExpired, areAllInSync] of [
       cluster: { session: { epoch: 1, isLive: !isExpired, isExpired } },
     })
     assert.equal(partition.areAllInSync, areAllInSync)
-  })
-}
-
-for (const [what, image, epoch, requests] of [
-  ['a leader at the imported epoch', REPLICATED, 4, 1],
-  ['a leader above the imported epoch', REPLICATED, 3, 0],
-  ['a follower', FOLLOWING, 4, 0],
-] as const) {
-  test(`${what} requests ${requests} epoch bumps`, async () => {
-    let count = 0
-    const { partition } = await PartitionFixture.open({ image, cluster: { epochNeeded: () => void count++ } })
-    partition.needsEpochAbove(epoch)
-    assert.deepEqual([count, partition.awaitsNewEpoch], [requests, false])
   })
 }
 
@@ -518,35 +509,13 @@ test('a producer keeps waiting in a new epoch of the same leader, which commits 
   const one = await PartitionFixture.open({ image: REPLICATED })
   const produced = one.produce(-1)
   await one.settle()
-  assert.deepEqual(
-    [one.partition.lowWatermark, one.partition.isOutOfSpace, one.partition.isNearlyInSync(2)],
-    [-1, false, false],
-  )
+  assert.deepEqual([one.partition.leaderRole!.lowWatermark, one.partition.isNearlyInSync(2)], [-1, false])
   one.partition.update(next(REPLICATED, { leaderEpoch: 5, isr: [1] }))
   await one.settle()
   assert.equal(produced.outcome, 'done')
 })
 
-test('a leader without a session fails its producers and wakes its readers once the followers have stopped fetching', async () => {
-  const session = { epoch: 1, isLive: false, isExpired: true }
-  const one = await PartitionFixture.open({ image: REPLICATED, cluster: { session } })
-  const produced = one.produce(-1, {}, 30_000)
-  let wakes = 0
-  one.partition.waiters.add({ wake: () => void wakes++ })
-  const states = []
-  for (const ms of [1000, 1]) {
-    await one.parts.time.run(ms)
-    one.partition.sessionExpired()
-    await one.settle()
-    states.push([produced.outcome, wakes])
-  }
-  assert.deepEqual(states, [
-    ['waiting', 0],
-    ['REQUEST_TIMED_OUT', 1],
-  ])
-})
-
-test('a follower lowers its checkpoints before a truncation, and has no low watermark', async () => {
+test('a follower lowers its checkpoints before a truncation, and has no leader role', async () => {
   const lowered: number[] = []
   const { parts, partition } = await reopened({
     image: FOLLOWING,
@@ -558,8 +527,7 @@ test('a follower lowers its checkpoints before a truncation, and has no low wate
   await parts.finished(partition.followerRole.truncateToShared({ epoch: 3, endOffset: 8 }))
   partition.update(next(FOLLOWING, { isr: [2] }))
   partition.logStart.advance(4)
-  partition.sessionExpired()
-  assert.deepEqual([lowered, changes, partition.lowWatermark, partition.awaitsNewEpoch], [[8], 3, -1, false])
+  assert.deepEqual([lowered, changes, partition.leaderRole, partition.epochs.awaitsBump], [[8], 3, null, false])
 })
 
 test("a tiered follower learns the partition's start from its leader, and restarts as a new replica if it has diverged below its log", async () => {
@@ -597,20 +565,6 @@ test('a transaction that was open before a restart still holds back the last sta
   assert.equal(partition.knownStableOffset, 2, 'the producer state is not read until it is needed')
   assert.deepEqual([partition.highWatermark, partition.lastStableOffset], [2, 1])
 })
-
-for (const [what, rules, inspection, isTracked] of [
-  ['an ordinary topic', rulesOf({}), undefined, false],
-  ['a tiered topic', TIERED, undefined, true],
-  ['a topic with schema validation', rulesOf({ 'confluent.value.schema.validation': 'true' }), undefined, true],
-  ['a failed inspection', rulesOf({}), { kind: 'rejected', error: 'KAFKA_STORAGE_ERROR' }, true],
-] as const) {
-  test(`with ${what}, a rejected first batch ${isTracked ? 'blocks' : 'does not block'} its successors`, async () => {
-    const { partition } = await PartitionFixture.open({ rules })
-    const batch = (baseSequence: number) => testBatch({ producerId: 7, producerEpoch: 0, baseSequence })
-    partition.noteRejected(sequenceOf(batch(0), 0), 'KAFKA_STORAGE_ERROR', inspection as never)
-    assert.equal(partition.leaderRole!.appends.rejected.isOvertakenBy(batch(1), 0, partition.log.producers), isTracked)
-  })
-}
 
 test("a follower's failed log is reported once, and only then may it be closed", async () => {
   const reported: unknown[] = []
@@ -657,7 +611,10 @@ test('a moved leader resumes its epoch and its state only if its log ends where 
   const whole = (await reopened({ ...options, beforeMove: { ...closed, logEndOffset: 10 } })).partition
   assert.deepEqual([whole.isLeader, whole.closedState], [true, { ...closed, logEndOffset: 10 }])
   const shorter = (await reopened({ ...options, beforeMove: { ...closed, logEndOffset: 12 } })).partition
-  assert.deepEqual([shorter.isLeader, shorter.awaitsNewEpoch, shorter.isComplete], [false, true, false])
+  assert.deepEqual(
+    [shorter.isLeader, shorter.epochs.awaitsBump, shorter.recovery.completeness.isComplete],
+    [false, true, false],
+  )
 })
 
 test('the backup of a diskless log has the records instead of the references', async () => {
@@ -687,9 +644,9 @@ for (const [what, outcomes] of [
       const result = storing.kind === 'storing' ? await storing.result : storing
       return result.kind === 'rejected' ? result.error : result.kind
     })
-    if (what === 'ends during a recovery') partition.beginRecovery()
+    if (what === 'ends during a recovery') partition.recovery.begin()
     uploads[0]!.onResult(what === 'fails' ? new Error('No bucket') : uploads[0]!.bytes)
-    partition.endRecovery()
+    partition.recovery.end()
     uploads[1]!.onResult(uploads[1]!.bytes)
     assert.deepEqual(await Promise.all(results), outcomes)
   })
@@ -710,7 +667,7 @@ test('only the leader of a diskless partition names the missing object store', a
 test('a recovery that ends after the leader was deposed commits nothing', async () => {
   const { partition } = await reopened({ ...remoteOf([]), image: REPLICATED })
   partition.update(next(FOLLOWING, { leaderEpoch: 5 }))
-  partition.endRecovery()
+  partition.recovery.end()
   assert.deepEqual([partition.highWatermark, partition.appendError], [4, 'NOT_LEADER_OR_FOLLOWER'])
 })
 
@@ -734,11 +691,14 @@ test('a lost transaction marker is logged', async () => {
 
 test('expired appends are counted until the retention changes, and new settings reach the log', async () => {
   const events: unknown[] = []
-  const expiredAppends = {
+  const expired = {
     add: (topic: string, batch: object) => void events.push({ topic, ...batch }),
     forget: (topic: string) => void events.push(`forget ${topic}`),
-  }
-  const one = await PartitionFixture.open({ rules: rulesOf({ 'retention.ms': '1000' }), cluster: { expiredAppends } })
+  } as ExpiredAppends
+  const one = await PartitionFixture.open({
+    rules: rulesOf({ 'retention.ms': '1000' }),
+    cluster: { appendEvents: { expired } },
+  })
   one.partition.configure(rulesOf({ 'retention.ms': '1000' }), { ...one.parts.settings, writeCaching: true })
   assert.equal(one.partition.log.isCaching, true)
   one.append(1, { timestampsMs: [NOW_MS - 5000] })
@@ -759,10 +719,10 @@ test('the disk reserve and the traffic count only the batch, not the rest of its
 test('a follower is out of space once the disk reserve has refused its records', async () => {
   const reserve = { admitReplicated: (_: number) => false } as DiskReserve
   const { parts, partition } = await reopened({ image: FOLLOWING, reserve, cluster: { outOfSpace: () => {} } })
-  assert.equal(partition.isOutOfSpace, false)
+  assert.equal(partition.followerRole.isOutOfSpace, false)
   const appending = partition.followerRole.appendFetched([testBatch()], { highWatermark: 10, logStartOffset: 4 })
   await assert.rejects(parts.finished(appending), OutOfSpaceError)
-  assert.deepEqual([partition.isOutOfSpace, partition.logEndOffset], [true, 10])
+  assert.deepEqual([partition.followerRole.isOutOfSpace, partition.logEndOffset], [true, 10])
 })
 
 test('closing a removed partition does not wake its readers again', async () => {

@@ -1,33 +1,34 @@
 /**
  * Manages the local replica of one partition, in the role that the latest image assigns: leader (leader/leader-role.ts) or follower
  * (follower/follower-role.ts). It owns the state that outlives a role, mainly the log and the high watermark, and decides whether an append
- * is currently possible. Reads (partition-reads.ts), the start offset (log-start.ts) and transactions (partition-transactions.ts) are
- * separate components.
+ * is currently possible.
+ *
+ * Everything else is a component, which callers reach through a field, such as `partition.reads` or `partition.recovery`. A component
+ * declares the part of `Partition` that it needs.
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
-import type { Clock, Timers } from '@ottla/base/time'
 import { isInternalTopic, type PartitionImage } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { Log, type LogOptions } from '@ottla/storage'
 import type { FollowedPartition } from './follower/followed-partition.ts'
 import { type FollowerHost, FollowerRole, type FollowerWork } from './follower/follower-role.ts'
 import { BatchHold } from './leader/batch-hold.ts'
-import { type BatchRejection, rejectBatch } from './leader/batch-validation.ts'
+import { rejectBatch } from './leader/batch-validation.ts'
 import { Completeness } from './leader/completeness.ts'
 import { FetchWaiters } from './leader/fetch-waiters.ts'
 import { HighWatermark } from './leader/high-watermark.ts'
-import { isTrusted, type LeaderCluster, LeaderRole } from './leader/leader-role.ts'
+import { isTrusted, type LeaderPorts, LeaderRole } from './leader/leader-role.ts'
 import type { AppendOutcome, AppendRequest } from './leader/partition-requests.ts'
-import { type BatchSequence, sequenceOf } from './leader/rejected-batches.ts'
+import { sequenceOf } from './leader/rejected-batches.ts'
+import { LeaderRecovery } from './leader-recovery.ts'
 import { LogStart } from './log-start.ts'
 import type { DeletionGate } from './maintenance/deletion-gate.ts'
-import type { ExpiredAppends } from './maintenance/expired-appends.ts'
 import { PartitionReads } from './partition-reads.ts'
 import { PartitionTransactions } from './partition-transactions.ts'
-import type { History, RemoteRecords, RemoteStorage, TieredPartition } from './remote/remote-records.ts'
-import { BELOW_RESERVE_MESSAGE, type DiskReserve } from './storage/disk-reserve.ts'
-import { LeadingEpochs, NEVER_FAILED } from './storage/leading-epochs.ts'
+import type { RemoteRecords, RemoteStorage, TieredPartition } from './remote/remote-records.ts'
+import type { DiskReserve } from './storage/disk-reserve.ts'
+import { type EpochPorts, LeadingEpochs, NEVER_FAILED } from './storage/leading-epochs.ts'
 import { RemovedTombstones } from './storage/removed-tombstones.ts'
 import { nullOnStorageFailure, remedyFor } from './storage/storage-failures.ts'
 import type { TruncatedRecords } from './storage/truncated-records.ts'
@@ -38,9 +39,7 @@ export interface PartitionOptions {
   readonly topicName: string
   readonly image: PartitionImage
   readonly rules: PartitionRules
-  readonly localBrokerId: number
-  readonly clock: Clock
-  readonly timers: Timers
+  readonly ports: PartitionPorts
   /** The last known high watermark of this replica. Default: the log start offset. */
   readonly highWatermark?: number
   /** See `TombstoneBounds.endOffset`. Default: the end of the log. */
@@ -58,7 +57,6 @@ export interface PartitionOptions {
   readonly hasEarlierTier?: boolean
   /** The remote storage, or null if `remote.log.storage.system.enable` is false. */
   readonly remoteStorage?: RemoteStorage | null
-  readonly cluster: PartitionCluster
   /** The leader epoch in which the log failed before it was reopened, or in which the broker stopped. Default: NEVER_FAILED. */
   readonly failedEpoch?: number
   /** Whether the log is new, or was closed by a clean shutdown. */
@@ -82,48 +80,41 @@ export interface ClosedReplica {
   readonly isComplete: boolean
 }
 
-/** The cluster and broker services that a partition depends on. */
-export interface PartitionCluster extends LeaderCluster {
+/** Everything that a partition needs from its broker. All partitions of a broker share one such object. */
+export interface PartitionPorts extends LeaderPorts, EpochPorts {
   /** See `LogObserver`. */
   readonly lowerCheckpoints: (partition: Partition, offset: number) => Promise<void>
   readonly advanceLogStart: (partition: Partition, offset: number) => Promise<void>
   readonly deletionGate: Pick<DeletionGate, 'permits'>
-  readonly expiredAppends: Pick<ExpiredAppends, 'add' | 'forget'>
   /** Called when a follower has a new log start offset that it has not reported to the leader yet. */
   readonly logStartMoved: (partition: Partition) => void
-  /** Called when the controller must bump the leader epoch of a partition that this broker leads. */
-  readonly epochNeeded: () => void
   /** Called when a follower has no disk space for fetched records, so that producers must not wait for it. */
   readonly outOfSpace: () => void
 }
-
-/** How long produce requests wait for a recovering leader before they are rejected. */
-const BRIEF_RECOVERY_MS_MAX = 6000
 
 const NO_OBJECT_STORE_MESSAGE =
   'Cannot accept writes to a diskless topic because this broker has no object store configured. Start it with remote.log.storage.system.enable=true and the same object.store as the other brokers'
 
 export class Partition implements FollowedPartition, TieredPartition {
-  /** The counters of produced and consumed bytes, for the metrics. */
-  readonly traffic = { inBytes: 0, outBytes: 0 }
   readonly topicId: string
   readonly topicName: string
   readonly index: number
+  readonly log: Log
   readonly reads: PartitionReads
-  readonly logStart: LogStart
   readonly transactions: PartitionTransactions
-  readonly waiters = new FetchWaiters()
+  readonly logStart: LogStart
+  readonly recovery: LeaderRecovery
   readonly epochs: LeadingEpochs
+  readonly waiters = new FetchWaiters()
+  readonly batchHold: BatchHold
   readonly removedTombstones: RemovedTombstones
   readonly truncatedRecords: Pick<TruncatedRecords, 'save'>
-  readonly batchHold: BatchHold
-  readonly #localBrokerId: number
-  readonly #clock: Clock
-  readonly #timers: Timers
+  /** The counters of produced and consumed bytes, for the metrics. */
+  readonly traffic = { inBytes: 0, outBytes: 0 }
+  readonly #ports: PartitionPorts
   readonly #logger: Logger
-  readonly #cluster: PartitionCluster
+  readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']
   readonly #onOffline: (partition: Partition) => void
-  readonly #log: Log
   /** Null for the internal topics, for which the reserve is kept. */
   readonly #reserve: DiskReserve | null
   readonly #highWatermark: HighWatermark
@@ -139,10 +130,6 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly #followerWork: FollowerWork = { inFlight: null, recoveredEpoch: null }
   /** Whether the log was intact when it was opened, and the replica has been in the ISR or the ELR since. */
   #isIntact: boolean
-  readonly #completeness: Completeness
-  /** When the current role or recovery began. */
-  #roleSinceMs = 0
-  readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']
 
   static async open(options: PartitionOptions): Promise<Partition> {
     const { image, rules } = options
@@ -154,75 +141,83 @@ export class Partition implements FollowedPartition, TieredPartition {
       written: () => partition.#leader?.written(),
       synced: () => partition.#leader?.synced(),
       failed: (error) => partition.#logFailed(error),
-      lowerCheckpoints: (offset) => partition.#cluster.lowerCheckpoints(partition, offset),
+      lowerCheckpoints: (offset) => partition.#ports.lowerCheckpoints(partition, offset),
     })
     return partition
   }
 
   private constructor(options: PartitionOptions, log: Log) {
+    const { image, ports } = options
     this.topicId = options.topicId
     this.topicName = options.topicName
-    this.index = options.image.index
-    this.batchHold = new BatchHold(options.clock)
-    this.#localBrokerId = options.localBrokerId
-    this.#clock = options.clock
-    this.#timers = options.timers
+    this.index = image.index
+    this.log = log
+    this.#ports = ports
     this.#logger = options.log.logger
+    this.#saveCleanOffset = options.saveCleanOffset
     this.#onOffline = options.onOffline ?? (() => {})
-    this.#image = options.image
-    this.#rules = options.rules
-    this.#log = log
     this.#reserve = isInternalTopic(options.topicName) ? null : (options.reserve ?? null)
-    this.#isIntact = options.isIntact === true && isTrusted(options.image, options.localBrokerId)
-    this.#cluster = options.cluster
-    this.reads = new PartitionReads(this, { clock: this.#clock, logger: this.#logger })
+    this.#image = image
+    this.#rules = options.rules
+    this.#isIntact = options.isIntact === true && isTrusted(image, ports.brokerId)
+    this.batchHold = new BatchHold(ports.clock)
+    this.reads = new PartitionReads(this, { clock: ports.clock, logger: this.#logger })
     this.transactions = new PartitionTransactions(this, this.#logger)
     this.logStart = new LogStart(this, {
       remoteStorage: options.remoteStorage ?? null,
       onMoved: () => this.#logStartMoved(),
     })
-    // Recovery ended with an fsync, so all records of a sole replica are committed. A tiered log must first agree with its manifest.
-    const isAlone = options.image.replicas.length === 1 && !this.isTiered
     const resumed = options.beforeMove?.logEndOffset === log.logEndOffset ? options.beforeMove : undefined
     const failed = resumed?.failedEpoch ?? options.failedEpoch ?? NEVER_FAILED
-    this.epochs = new LeadingEpochs(options.image, { ofLog: log.leaderEpochs, failed })
+    this.epochs = new LeadingEpochs(this, { ports, ofLog: log.leaderEpochs, failed })
     const { removedTombstonesEnd: endOffset = log.logEndOffset, cleanOffset = 0 } = options
     this.removedTombstones = new RemovedTombstones({ endOffset, cleanOffset })
-    this.#saveCleanOffset = options.saveCleanOffset
     this.truncatedRecords = {
-      save: (log, what) =>
-        options.truncatedRecords.save(log, { ...what, diskless: this.logStart.tiers?.diskless ?? null }),
+      save: (log, what) => options.truncatedRecords.save(log, { ...what, diskless: this.logStart.diskless }),
     }
-    const known = Math.max(options.highWatermark ?? 0, log.logStartOffset)
-    this.#highWatermark = new HighWatermark(log, isAlone ? log.logEndOffset : Math.min(known, log.logEndOffset))
+    this.#highWatermark = this.#initialHighWatermark(options)
+    this.recovery = this.#newRecovery(options)
     if (options.hasEarlierTier) this.logStart.startAtLog()
     else this.logStart.openTiers(options.remoteStartOffset ?? null)
-    const isNew = options.isReopened !== true && this.leaderEpoch === 0 && log.logEndOffset === 0
-    this.#completeness = new Completeness(this.#localBrokerId, {
-      isNew: isNew && isTrusted(this.#image, this.#localBrokerId),
-    })
     if (resumed !== undefined) this.#resume(resumed)
     this.#takeRole()
+  }
+
+  #initialHighWatermark({ image, highWatermark = 0 }: PartitionOptions): HighWatermark {
+    const { log } = this
+    // Recovery ended with an fsync, so all records of a sole replica are committed. A tiered log must first agree with its manifest.
+    const isAlone = image.replicas.length === 1 && !this.isTiered
+    const known = Math.max(highWatermark, log.logStartOffset)
+    return new HighWatermark(log, isAlone ? log.logEndOffset : Math.min(known, log.logEndOffset))
+  }
+
+  #newRecovery({ image, ports, isReopened }: PartitionOptions): LeaderRecovery {
+    const isNew = isReopened !== true && image.leaderEpoch === 0 && this.logEndOffset === 0
+    return new LeaderRecovery(this, {
+      completeness: new Completeness(ports.brokerId, { isNew: isNew && isTrusted(image, ports.brokerId) }),
+      highWatermark: this.#highWatermark,
+      clock: ports.clock,
+      advanceLogStart: (offset) => ports.advanceLogStart(this, offset),
+      onTruncated: () => this.#truncated(),
+    })
   }
 
   #resume({ highWatermark, recoveredEpoch, isIntact, isComplete }: ClosedReplica): void {
     assert(this.highWatermark >= highWatermark, 'A move must not lower the high watermark')
     this.#followerWork.recoveredEpoch = recoveredEpoch
     this.#isIntact = isIntact
-    this.#completeness.set(isComplete)
+    this.recovery.completeness.set(isComplete)
   }
 
   /** The state for the instance that replaces this one after a move. Valid once the log has been closed cleanly. */
   get closedState(): ClosedReplica {
-    const { logEndOffset, highWatermark, isComplete } = this
+    const { logEndOffset, highWatermark } = this
+    const { isComplete } = this.recovery.completeness
     const { recoveredEpoch } = this.#followerWork
     const failedEpoch = this.epochs.failed
     return { logEndOffset, highWatermark, failedEpoch, recoveredEpoch, isIntact: this.#isIntact, isComplete }
   }
 
-  get log(): Log {
-    return this.#log
-  }
   get image(): PartitionImage {
     return this.#image
   }
@@ -230,18 +225,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     return this.#rules
   }
   get isLeader(): boolean {
-    return this.#image.leader === this.#localBrokerId && !this.#isResigned && !this.awaitsNewEpoch
-  }
-  /** Whether this broker is the assigned leader, but must wait for a leader epoch bump before it can lead: see `LeadingEpochs`. */
-  get awaitsNewEpoch(): boolean {
-    return this.#image.leader === this.#localBrokerId && this.epochs.mustWait(this.#image)
-  }
-  /**
-   * Whether this broker is the assigned leader, but its leader epoch does not yet exceed the epochs that its log has imported from another
-   * cluster.
-   */
-  get isBelowImportedEpoch(): boolean {
-    return this.#image.leader === this.#localBrokerId && this.#image.leaderEpoch <= this.epochs.copied
+    return this.#image.leader === this.#ports.brokerId && !this.#isResigned && !this.epochs.awaitsBump
   }
   get leaderEpoch(): number {
     return this.#image.leaderEpoch
@@ -252,7 +236,7 @@ export class Partition implements FollowedPartition, TieredPartition {
    */
   get areAllInSync(): boolean {
     const { isr, replicas } = this.#image
-    return isr.length === replicas.length && (replicas.length === 1 || !this.#cluster.session.isExpired)
+    return isr.length === replicas.length && (replicas.length === 1 || !this.#ports.session.isExpired)
   }
   /** The leader role; null while this broker is not the leader. It remains set after `resign`, because pending requests still use it. */
   get leaderRole(): LeaderRole | null {
@@ -270,37 +254,21 @@ export class Partition implements FollowedPartition, TieredPartition {
   /** Records below this offset are visible to read_committed consumers. */
   get lastStableOffset(): number {
     return (
-      nullOnStorageFailure(() => this.#log.lastStableOffset(this.highWatermark, { isExact: true })) ??
+      nullOnStorageFailure(() => this.log.lastStableOffset(this.highWatermark, { isExact: true })) ??
       this.logStartOffset
     )
   }
   /** Like `lastStableOffset`, but reads nothing from disk, so it may miss transactions that were open at the last startup. */
   get knownStableOffset(): number {
-    return this.#log.lastStableOffset(this.highWatermark, { isExact: false })
+    return this.log.lastStableOffset(this.highWatermark, { isExact: false })
   }
   /** The partition's start offset. With tiered storage, the local log may start at a higher offset. */
   get logStartOffset(): number {
-    return this.isTiered ? this.logStart.tiers!.startOffset : this.#log.logStartOffset
+    return this.isTiered ? this.logStart.tiers!.startOffset : this.log.logStartOffset
   }
   /** With tiered storage: `logStartOffset`, or null while this replica does not know it. See `Tiers`. */
   get knownStartOffset(): number | null {
     return this.logStart.tiers?.knownStartOffset ?? null
-  }
-  /** See `TieredPartition`. */
-  get lowWatermark(): number {
-    return this.leaderRole?.lowWatermark ?? -1
-  }
-  /** See `Completeness`. */
-  get isComplete(): boolean {
-    return this.#completeness.isComplete
-  }
-  /** See `TieredPartition`. A broker without an object store has no manifest to take over. */
-  get isRecovering(): boolean {
-    return !this.isComplete && this.isTiered && this.isLeader && this.remote !== null
-  }
-  /** Whether the recovery began only a few seconds ago, so that it is likely to end soon. */
-  get isRecoveringBriefly(): boolean {
-    return this.isRecovering && this.#clock.monotonicMs() - this.#roleSinceMs < BRIEF_RECOVERY_MS_MAX
   }
   /** Whether `remote.storage.enable` is set. */
   get isTiered(): boolean {
@@ -311,11 +279,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     return this.logStart.tiers?.remote ?? null
   }
   get logEndOffset(): number {
-    return this.#log.logEndOffset
-  }
-  /** The leader epoch of the last record; −1 if it is not known, or there are no records. */
-  get lastRecordEpoch(): number {
-    return this.#log.leaderEpochs.epochAt(this.logEndOffset - 1)
+    return this.log.logEndOffset
   }
   /** The recovered epoch (see follower/lost-records.ts), or −1 if it is unknown. */
   get recoveredEpoch(): number {
@@ -328,20 +292,20 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** Applies the partition state that the controller has published. */
   update(image: PartitionImage): void {
-    this.#isIntact &&= isTrusted(image, this.#localBrokerId)
+    this.#isIntact &&= isTrusted(image, this.#ports.brokerId)
     assert(image.index === this.index, 'The partition index must not change')
     assert(image.leaderEpoch >= this.#image.leaderEpoch, 'The leader epoch must not decrease')
     const isNewEpoch = image.leaderEpoch !== this.#image.leaderEpoch
     const hasCaughtUp = this.#follower?.hasCaughtUp === true
-    this.#completeness.update({ before: this.#image, after: image, hasCaughtUp })
+    this.recovery.completeness.update({ before: this.#image, after: image, hasCaughtUp })
     // If the metadata watch was compacted, the image may skip leader epochs, in which another broker may have been the leader and uploaded
     // segments.
     const hasSkipped = image.leaderEpoch > this.#image.leaderEpoch + 1
     this.#image = image
     if (isNewEpoch) {
-      if (hasSkipped && this.isRecovering) this.#endLeaderRole()
+      if (hasSkipped && this.recovery.isActive) this.#endLeaderRole()
       this.#takeRole()
-      if (this.isRecovering) this.remote!.recoverSoon()
+      this.recovery.takeOverSoon()
       this.waiters.wake()
       return
     }
@@ -354,8 +318,8 @@ export class Partition implements FollowedPartition, TieredPartition {
    * after the election.
    */
   #takeRole(): void {
-    this.#cluster.probes?.reach(this.isLeader ? 'partition.leading' : 'partition.following')
-    this.#roleSinceMs = this.#clock.monotonicMs()
+    this.#ports.probes?.reach(this.isLeader ? 'partition.leading' : 'partition.following')
+    this.recovery.roleBegins()
     if (!this.isLeader) {
       this.#endLeaderRole()
       this.#follower = new FollowerRole(this.#followerHost())
@@ -365,7 +329,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#followerWork.recoveredEpoch ??= this.#isIntact ? -1 : this.leaderEpoch
     // Cap the tombstone bounds at the log end offset, which may still be below the bounds. No tombstones can be missing among the records
     // appended from now on.
-    this.removedTombstones.logEndsAt(this.#log.logEndOffset)
+    this.removedTombstones.logEndsAt(this.log.logEndOffset)
     if (this.#leader === null) this.#leader = this.#newLeader()
     else this.#leader.beginTerm(this.#image)
     this.#leader.advance()
@@ -377,58 +341,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   #newLeader(): LeaderRole {
-    return new LeaderRole({
-      topicId: this.topicId,
-      localBrokerId: this.#localBrokerId,
-      image: this.#image,
-      rules: this.#rules,
-      log: this.#log,
-      removedTombstones: this.removedTombstones,
-      logStartOffset: () => this.logStartOffset,
-      highWatermark: this.#highWatermark,
-      isRecovering: () => this.isRecovering,
-      fetches: this.waiters,
-      cluster: this.#cluster,
-      clock: this.#clock,
-      timers: this.#timers,
-      diskless: this.logStart.tiers?.diskless ?? null,
-      appendError: () => this.appendError,
-      onRejected: (batch, error) => this.noteRejected(batch, error),
-      onLostMarker: (producerId) => this.transactions.reportLostMarker(producerId),
-      onExpired: (batch) => this.#cluster.expiredAppends.add(this.topicName, batch),
-    })
-  }
-
-  /** Whether requests must be rejected because this leader is recovering. If so, it attempts the takeover. */
-  awaitsTakeover(): boolean {
-    if (!this.isRecovering) return false
-    this.remote!.recover()
-    return true
-  }
-
-  /** See `TieredPartition`. */
-  beginRecovery(): void {
-    this.#completeness.set(false)
-    this.waiters.changed()
-  }
-
-  /** See `TieredPartition`. A follower that reaches the high watermark then has all uploaded records. */
-  async commitUploaded({ startOffset, endOffset }: Parameters<TieredPartition['commitUploaded']>[0]): Promise<void> {
-    this.#highWatermark.advance(endOffset)
-    if (startOffset > this.logStartOffset) await this.#cluster.advanceLogStart(this, startOffset)
-  }
-
-  /** See `TieredPartition`. */
-  endRecovery(): void {
-    this.#completeness.set(true)
-    this.#leader?.advance()
-    this.waiters.wake()
-  }
-
-  /** See `TieredPartition`. */
-  async restartAfter(history: History): Promise<void> {
-    await this.#log.changes.truncateFullyAndStartAt(history.startOffset, history)
-    this.#truncated()
+    return new LeaderRole(this, { ports: this.#ports, highWatermark: this.#highWatermark, reserve: this.#reserve })
   }
 
   #truncated(): void {
@@ -451,8 +364,8 @@ export class Partition implements FollowedPartition, TieredPartition {
       topicName,
       index,
       leaderEpoch,
-      probes: this.#cluster.probes,
-      log: this.#log,
+      probes: this.#ports.probes,
+      log: this.log,
       get logStartOffset() {
         return start()
       },
@@ -469,7 +382,7 @@ export class Partition implements FollowedPartition, TieredPartition {
         if (highWatermark.advance(offset)) this.waiters.wake()
       },
       truncated: () => this.#truncated(),
-      advanceLogStart: (offset) => this.#cluster.advanceLogStart(this, offset),
+      advanceLogStart: (offset) => this.#ports.advanceLogStart(this, offset),
       get rules() {
         return rules()
       },
@@ -477,41 +390,36 @@ export class Partition implements FollowedPartition, TieredPartition {
       saveCleanOffset: this.#saveCleanOffset,
       truncatedRecords: this.truncatedRecords,
       admit: (bytes) => this.#reserve?.admitReplicated(bytes) ?? true,
-      outOfSpace: this.#cluster.outOfSpace,
+      outOfSpace: this.#ports.outOfSpace,
       follows: (role) => this.#follower === role && !this.#isResigned,
     }
   }
 
   /** Whether the replica has all committed records, as seen by the leader, or by the follower itself. */
   isNearlyInSync(replicaId: number): boolean {
-    if (this.#follower !== null) return replicaId === this.#localBrokerId && this.#follower.hasCommitted
+    if (this.#follower !== null) return replicaId === this.#ports.brokerId && this.#follower.hasCommitted
     return this.#leader!.isNearlyInSync(replicaId)
   }
 
   /** See `DeletionGate.permits`. */
   mayDelete(sinceMs: number): Promise<boolean> {
-    return this.#cluster.deletionGate.permits(this.#log.directory, sinceMs)
+    return this.#ports.deletionGate.permits(this.log.directory, sinceMs)
   }
 
   #logStartMoved(): void {
     // On a follower, the leader may have deleted records that are still above this replica's high watermark.
-    if (this.#highWatermark.advance(this.#log.logStartOffset)) this.waiters.wake()
+    if (this.#highWatermark.advance(this.log.logStartOffset)) this.waiters.wake()
     this.waiters.changed()
-    if (this.#follower !== null) this.#cluster.logStartMoved(this)
+    if (this.#follower !== null) this.#ports.logStartMoved(this)
   }
 
   configure(rules: PartitionRules, settings: LogOptions['settings']): void {
     const before = this.#rules
     this.#rules = rules
-    this.#log.configure(settings)
+    this.log.configure(settings)
     this.logStart.rulesChanged(before)
-    if (rules.expiresAfterMs !== before.expiresAfterMs) this.#cluster.expiredAppends.forget(this.topicName)
-    // A new folder has no records that this leader could lack.
-    if (rules.tierId !== before.tierId && this.isLeader) this.#completeness.set(true)
-    if (before.remote === null && this.isRecovering) {
-      this.#roleSinceMs = this.#clock.monotonicMs()
-      this.remote!.recoverSoon()
-    }
+    if (rules.expiresAfterMs !== before.expiresAfterMs) this.#ports.appendEvents.expired.forget(this.topicName)
+    this.recovery.rulesChanged(before)
     this.#leader?.configure(rules)
   }
 
@@ -523,52 +431,26 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** The error that currently prevents appends, or null. */
   get appendError(): 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR' | null {
-    if (!this.isLeader || this.awaitsTakeover()) return 'NOT_LEADER_OR_FOLLOWER'
+    if (!this.isLeader || this.recovery.awaitsTakeover()) return 'NOT_LEADER_OR_FOLLOWER'
     if (this.#isOffline || this.#lacksObjectStore) return 'KAFKA_STORAGE_ERROR'
     // This broker was elected while truncating its log, so the current records may still be removed.
-    return this.#log.isUsable ? null : 'NOT_LEADER_OR_FOLLOWER'
+    return this.log.isUsable ? null : 'NOT_LEADER_OR_FOLLOWER'
   }
 
   /** Whether the partition is diskless but this broker has no object store, and so cannot store its records. */
   get #lacksObjectStore(): boolean {
-    return this.#rules.isDiskless && this.logStart.tiers?.diskless == null
+    return this.#rules.isDiskless && this.logStart.diskless === null
   }
 
   append(request: AppendRequest): AppendOutcome {
     const appendError = this.appendError
     if (appendError === 'KAFKA_STORAGE_ERROR' && this.#lacksObjectStore)
       return rejectBatch(appendError, NO_OBJECT_STORE_MESSAGE)
-    const rejection = appendError === null ? this.checkSpace(request.end - request.at) : rejectBatch(appendError)
-    const result = rejection ?? this.#leader!.appends.append(request)
+    const result = appendError === null ? this.#leader!.appends.append(request) : rejectBatch(appendError)
     if (result.kind === 'rejected')
-      this.noteRejected(sequenceOf(request.buffer, request.at), result.error, request.inspection)
+      this.#leader?.appends.noteRejected(sequenceOf(request.buffer, request.at), result.error, request.inspection)
     else this.traffic.inBytes += request.end - request.at
     return result
-  }
-
-  /** Returns the rejection of a new batch of this size while the disk is below its reserve, and otherwise null. */
-  checkSpace(bytes: number): BatchRejection | null {
-    return this.#reserve?.admitProduced(bytes) === false
-      ? rejectBatch('KAFKA_STORAGE_ERROR', BELOW_RESERVE_MESSAGE)
-      : null
-  }
-
-  /** Whether this replica is a follower that had no disk space for the records of its last fetch. */
-  get isOutOfSpace(): boolean {
-    return this.#follower?.isOutOfSpace === true
-  }
-
-  /** See rejected-batches.ts. Called for every rejected producer batch, even if it is rejected before `append`. */
-  noteRejected(batch: BatchSequence, error: ErrorName, inspection?: AppendRequest['inspection']): void {
-    // Schema id validation may have been disabled while the inspection waited for the registry.
-    const isTracked = this.isTiered || this.#rules.schemas !== undefined || inspection?.kind === 'rejected'
-    if (isTracked || this.#reserve?.isLow === true) this.#leader?.appends.rejected.add(batch, error)
-  }
-
-  /** Called when the log or the object store contains this leader epoch, either from another cluster or from before a metadata restore. */
-  needsEpochAbove(epoch: number): void {
-    this.epochs.willCopy(epoch)
-    if (this.isBelowImportedEpoch) this.#cluster.epochNeeded()
   }
 
   /**
@@ -576,28 +458,18 @@ export class Partition implements FollowedPartition, TieredPartition {
    * failed. For the cost, see `Log.verify`.
    */
   verify(): void {
-    if (!this.#log.isUsable) return
+    if (!this.log.isUsable) return
     assert((this.#leader === null) !== (this.#follower === null), 'A partition must be either a leader or a follower')
-    this.#log.verify()
+    this.log.verify()
     this.#highWatermark.verify()
     assert(this.knownStableOffset <= this.highWatermark, 'The last stable offset must not exceed the high watermark')
     this.#leader?.verify()
   }
 
-  /**
-   * Called repeatedly while the broker's session is expired. Fails the pending produce requests if the followers have stopped fetching from
-   * this leader, so that the producers discover the new leader.
-   */
-  sessionExpired(): void {
-    if (this.#leader?.isAbandoned !== true) return
-    this.#leader.failProducers(new ProtocolError('REQUEST_TIMED_OUT'))
-    this.waiters.wake()
-  }
-
   #logFailed(error: Error): void {
     this.#isOffline = true
-    this.#cluster.probes?.reach('partition.log-failed')
-    this.epochs.logFailed(this.#image)
+    this.#ports.probes?.reach('partition.log-failed')
+    this.epochs.logFailed()
     this.#logger.error(
       `A partition is offline on this broker because its log has failed. ${remedyFor(error)}; the log is reopened when the disk and its files are available`,
       {
@@ -615,7 +487,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   /** Closes the files of a failed log, so that it can be reopened. Requests still fail with KAFKA_STORAGE_ERROR. */
   async closeFailedLog(): Promise<void> {
     assert(this.#isOffline, 'Only a failed log may be closed while its partition is still open')
-    await this.#log[Symbol.asyncDispose]()
+    await this.log[Symbol.asyncDispose]()
   }
 
   /** Called when this broker no longer hosts the partition. Waiting requests fail with NOT_LEADER_OR_FOLLOWER. */
@@ -627,6 +499,6 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   async [Symbol.asyncDispose](): Promise<void> {
     if (!this.#isResigned) this.resign()
-    await this.#log[Symbol.asyncDispose]()
+    await this.log[Symbol.asyncDispose]()
   }
 }

@@ -59,7 +59,7 @@ test('a replica whose log failed to open at startup does not lead in its previou
   const { message } = one.logger.lines.find(({ fields }) => fields['event'] === 'log.open-failed')!
   assert.match(message, /retrying\. The broker has run out of file descriptors: raise its open file limit/)
   await one.time.run(2 * RETRY_MS_MIN)
-  assert.deepEqual([one.find('T').isLeader, one.find('T').awaitsNewEpoch], [false, true])
+  assert.deepEqual([one.find('T').isLeader, one.find('T').epochs.awaitsBump], [false, true])
   one.publish([{ ...topic, leaderEpoch: 4 }])
   assert.equal(one.find('T').isLeader, true)
 })

@@ -12,15 +12,15 @@ import type { BrokerConfig } from '@ottla/config'
 import { emptyImage, type MetadataImage, type PartitionImage, type TopicImage } from '@ottla/metadata'
 import { DelayedRemovals, type LogDirectoryCheckpoints, type RememberedLog, stampOf } from '@ottla/storage'
 import { type Held, lowerCheckpoints, noteOffsets, noteRemoteStart } from './held-partitions.ts'
+import { AppendEvents } from './leader/leader-appends.ts'
 import { LogOpener, type LogOpenerOptions, type Replica } from './log-opener.ts'
 import { DeletionGate } from './maintenance/deletion-gate.ts'
 import { DirectoryHealth } from './maintenance/directory-health.ts'
-import { ExpiredAppends } from './maintenance/expired-appends.ts'
 import { LogRetention } from './maintenance/log-retention.ts'
 import { LostFiles, lostFileOf } from './maintenance/lost-files.ts'
 import { ReplicaMoves } from './maintenance/replica-moves.ts'
 import { isLogLost } from './opening-rules.ts'
-import type { Partition } from './partition.ts'
+import type { Partition, PartitionPorts } from './partition.ts'
 import { failedLogs } from './replication/failed-log-reports.ts'
 import { type ClusterPorts, Replication } from './replication/replication.ts'
 import { areStrays } from './storage/deleted-directories.ts'
@@ -55,9 +55,10 @@ export class Partitions implements AsyncDisposable {
   readonly #removals: DelayedRemovals
   /** Applies retention, and counts the deleted segments and bytes. */
   readonly retention: LogRetention
-  readonly expiredAppends: ExpiredAppends
+  readonly appendEvents: AppendEvents
   readonly #deletionGate: DeletionGate
   readonly #replication: Replication
+  readonly #ports: PartitionPorts
   readonly #held = new Map<string, (Held | undefined)[]>()
   /** The replicas that are being closed for a move. Compaction and retention may still be working on them. */
   readonly #closing = new Map<Partition, Held>()
@@ -105,7 +106,7 @@ export class Partitions implements AsyncDisposable {
     this.missing = new MissingDirectories(options)
     const held = (): Iterable<Held> => this.#allHeld()
     this.#deletionGate = new DeletionGate({ ...options, confirm: options.cluster.confirm })
-    this.expiredAppends = new ExpiredAppends(options)
+    this.appendEvents = new AppendEvents(options)
     this.retention = new LogRetention({ ...options, held })
     this.health = new DirectoryHealth({ ...options, held })
     this.lostFiles = new LostFiles({ ...options, held, onEmptied: (directory) => void this.health.probe(directory) })
@@ -115,7 +116,7 @@ export class Partitions implements AsyncDisposable {
       removals: this.#removals,
       health: this.health,
       reserves: this.reserves,
-      cluster: () => this.#replication.cluster,
+      ports: () => this.#ports,
       settings: () => this.#settings,
       replicaOf: (topicId, index) => this.#replicaOf(topicId, index),
       heldAt: (topicId, index) => this.#held.get(topicId)?.[index],
@@ -134,11 +135,18 @@ export class Partitions implements AsyncDisposable {
       all: () => this.all(),
       failedLogs: () => failedLogs(this.#opener.offlineKeys(), this),
       isLost: (topicId, index) => this.isLost(topicId, index),
-      lowerCheckpoints: (partition, offset) => lowerCheckpoints(this.#heldOf(partition), offset),
-      advanceLogStart: (partition, offset) => this.#advanceLogStart(partition, offset),
-      deletionGate: this.#deletionGate,
-      expiredAppends: this.expiredAppends,
     })
+    this.#ports = {
+      ...this.#replication.ports,
+      brokerId: options.brokerId,
+      clock: options.clock,
+      timers: options.timers,
+      probes: options.probes,
+      appendEvents: this.appendEvents,
+      deletionGate: this.#deletionGate,
+      lowerCheckpoints: (partition, offset) => lowerCheckpoints(this.#heldOf(partition), offset),
+      advanceLogStart: async (partition, offset) => void (await this.#advanceLogStart(partition, offset)),
+    }
   }
 
   get directories(): readonly LogDirectory[] {
@@ -407,7 +415,7 @@ export class Partitions implements AsyncDisposable {
     const { partition } = held
     const { topicId, index, log } = partition
     const replica = this.#replicaOf(topicId, index)
-    const isOpen = this.#held.get(topicId)?.[index] === held && log.isUsable && !partition.awaitsNewEpoch
+    const isOpen = this.#held.get(topicId)?.[index] === held && log.isUsable && !partition.epochs.awaitsBump
     if (replica === null || !isOpen || this.#opener.isOpening(replica.topic, index)) return null
     delete this.#held.get(topicId)![index]
     this.#closing.set(partition, held)
@@ -451,7 +459,7 @@ export class Partitions implements AsyncDisposable {
   #removeTopic(topic: TopicImage): void {
     const held = this.#held.get(topic.id) ?? []
     this.#held.delete(topic.id)
-    this.expiredAppends.forget(topic.name)
+    this.appendEvents.expired.forget(topic.name)
     const unopened = topic.partitions.map(({ index }) => index).filter((index) => this.#opener.forget(topic, index))
     this.#discardUnopened(
       topic,

@@ -204,7 +204,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
         continue
       }
       // A recovering partition is unavailable, so a failed takeover is retried well before the next scheduled run.
-      if (partition.isRecovering && nowMs - work.beganMs >= RECOVERY_RETRY_MS) {
+      if (partition.recovery.isActive && nowMs - work.beganMs >= RECOVERY_RETRY_MS) {
         work.leaderEpoch = -1
         work.takeoverEpoch = -1
       }

@@ -241,7 +241,7 @@ export class FetchFixture {
   async abandon(): Promise<void> {
     this.hasSession = false
     await this.log.time.run(1001)
-    this.partition.sessionExpired()
+    this.partition.leaderRole?.sessionExpired()
   }
 
   /** Like `begin`, but returns the response, which must arrive without time advancing. */

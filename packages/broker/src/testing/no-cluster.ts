@@ -1,7 +1,9 @@
 /** For single-broker tests: stubs for the calls that partitions make to other brokers. */
 import { NodeNetwork } from '@ottla/base/network'
+import type { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import type { BrokerSession } from '../cluster/membership/broker-session.ts'
-import type { PartitionCluster } from '../partition/partition.ts'
+import { AppendEvents } from '../partition/leader/leader-appends.ts'
+import type { PartitionPorts } from '../partition/partition.ts'
 import type { ClusterPorts } from '../partition/replication/replication.ts'
 
 export const LIVE_SESSION: BrokerSession = { epoch: 1, isLive: true, isExpired: false }
@@ -24,8 +26,11 @@ export function noCluster(): ClusterPorts {
   }
 }
 
-export function aloneInCluster(): PartitionCluster {
+export function aloneInCluster({ time, logger }: LogFixture): PartitionPorts {
   return {
+    brokerId: 1,
+    clock: time,
+    timers: time,
     session: LIVE_SESSION,
     imageFreshness: CURRENT_IMAGE,
     brokers: { eligibleEpoch: () => null },
@@ -35,7 +40,7 @@ export function aloneInCluster(): PartitionCluster {
     lowerCheckpoints: unexpected,
     advanceLogStart: unexpected,
     deletionGate: { permits: async () => true },
-    expiredAppends: { add: () => {}, forget: () => {} },
+    appendEvents: new AppendEvents({ clock: time, logger }),
     logStartMoved: unexpected,
     epochNeeded: unexpected,
     outOfSpace: unexpected,

@@ -6,7 +6,7 @@ import type { LogSettings } from '@ottla/storage'
 import { DIRECTORY, LogFixture, type TestBatch, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { PromiseWaiter } from '../partition/leader/acknowledgements.ts'
 import type { AckRequest, Acks, AppendResult } from '../partition/leader/partition-requests.ts'
-import { Partition, type PartitionCluster, type PartitionOptions } from '../partition/partition.ts'
+import { Partition, type PartitionOptions, type PartitionPorts } from '../partition/partition.ts'
 import { TruncatedRecords } from '../partition/storage/truncated-records.ts'
 import { partitionRules } from '../partition/topic-rules.ts'
 import { brokerConfig } from './broker-fixture.ts'
@@ -27,13 +27,14 @@ export interface Produced {
   outcome: string
 }
 
-interface PartitionFixtureOptions extends Partial<Omit<PartitionOptions, 'cluster' | 'log'>> {
+interface PartitionFixtureOptions extends Partial<Omit<PartitionOptions, 'ports' | 'log'>> {
   readonly settings?: Partial<LogSettings>
   readonly parts?: LogFixture
   /** The log's directory. Fixtures that share their dependencies must use different directories. */
   readonly directory?: string
   readonly config?: BrokerConfig
-  readonly cluster?: Partial<PartitionCluster>
+  /** Replaces ports of broker 1, which is otherwise alone in its cluster. */
+  readonly cluster?: Partial<PartitionPorts>
 }
 
 /** The leader of a partition with one replica, on a disk whose fsyncs the test can block. */
@@ -52,13 +53,10 @@ export class PartitionFixture {
     const opening = Partition.open({
       saveCleanOffset: async () => {},
       truncatedRecords: new TruncatedRecords(parts, '/data'),
-      cluster: { ...aloneInCluster(), ...cluster },
+      ports: { ...aloneInCluster(parts), ...cluster },
       topicId: 'A'.repeat(22),
       topicName: 't',
       image: LEADER,
-      localBrokerId: 1,
-      clock: parts.time,
-      timers: parts.time,
       rules: partitionRules(config ?? brokerConfig(), { configs: new Map() }),
       log: { ...parts.options, directory },
       ...overrides,

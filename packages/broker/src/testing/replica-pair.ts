@@ -68,11 +68,11 @@ export class ReplicaPair {
   async #open(id: number, { directory, isReopened }: { directory: string; isReopened: boolean }): Promise<void> {
     const remoteParts = remotePartsOn(this.#storeOf(id), { logs: this.#parts, seed: ++this.#serial, metadataLevel: 1 })
     const { partition } = await PartitionFixture.open({
-      ...{ parts: this.#parts, directory, isReopened, topicId: 'topic', localBrokerId: id },
+      ...{ parts: this.#parts, directory, isReopened, topicId: 'topic' },
       image: this.image,
       rules: this.#rules,
       highWatermark: this.#replicas.get(id)?.highWatermark ?? 0,
-      cluster: { lowerCheckpoints: async () => {}, logStartMoved() {}, epochNeeded() {} },
+      cluster: { brokerId: id, lowerCheckpoints: async () => {}, logStartMoved() {}, epochNeeded() {} },
       remoteStorage: {
         open: (tiered) => {
           const remote = new RemoteLog(tiered, remoteParts)
@@ -113,7 +113,7 @@ export class ReplicaPair {
   /** Bumps the leader epoch, as the controller does for a leader that finds a later epoch in the manifest. */
   raiseEpoch(): void {
     const leader = this.#leader
-    if (!leader.isBelowImportedEpoch || leader.leaderEpoch !== this.image.leaderEpoch) return
+    if (!leader.epochs.isBelowCopied || leader.leaderEpoch !== this.image.leaderEpoch) return
     this.publish({ leaderEpoch: leader.epochs.copied + 1 })
   }
 
@@ -174,7 +174,7 @@ export class ReplicaPair {
   async #fetch(): Promise<boolean> {
     const [leader, replicaId] = [this.#leader, this.#followerId]
     const follower = this.#replica(replicaId)
-    if (follower.leaderEpoch !== leader.leaderEpoch || !leader.isLeader || leader.isRecovering) return false
+    if (follower.leaderEpoch !== leader.leaderEpoch || !leader.isLeader || leader.recovery.isActive) return false
     const [role, { log, logStartOffset }] = [follower.followerRole, leader]
     const range = { startOffset: log.logStartOffset, endOffset: log.logEndOffset }
     for (let round = 0; round < 6; round++) {
@@ -238,12 +238,12 @@ export class ReplicaPair {
     await this.#parts.time.settle()
     const states: unknown[] = [this.image.leader, this.image.isr, this.isStale, this.isTiered, this.#uploaded.size]
     for (const partition of this.#replicas.values()) {
-      const { remote, highWatermark, image, isBelowImportedEpoch } = partition
+      const { remote, highWatermark, image, epochs, recovery } = partition
       const batches = await this.#parts.finished(readBatches(partition.log))
       const lag = Math.min(2, this.image.leaderEpoch - image.leaderEpoch)
       const records = batches.map((batch) => [batchBaseOffset(batch, 0), batchLeaderEpoch(batch, 0)])
-      states.push(lag, image.leader, image.isr, records, highWatermark, isBelowImportedEpoch)
-      states.push(remote?.isKnown, partition.isRecovering, partition.isComplete, Math.min(2, image.leaderEpoch))
+      states.push(lag, image.leader, image.isr, records, highWatermark, epochs.isBelowCopied)
+      states.push(remote?.isKnown, recovery.isActive, recovery.completeness.isComplete, Math.min(2, image.leaderEpoch))
     }
     return JSON.stringify(states)
   }

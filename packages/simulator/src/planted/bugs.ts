@@ -21,9 +21,9 @@ const FOLLOWER_ROLE = 'broker/src/partition/follower/follower-role.ts'
 const REPLICAS = 'broker/src/partition/leader/leader-epoch-state.ts'
 const LEADER_APPENDS = 'broker/src/partition/leader/leader-appends.ts'
 const LEADER_ROLE = 'broker/src/partition/leader/leader-role.ts'
+const LEADING_EPOCHS = 'broker/src/partition/storage/leading-epochs.ts'
 const LOG = 'storage/src/log.ts'
 const LOG_CHANGES = 'storage/src/log-changes.ts'
-const PARTITION = 'broker/src/partition/partition.ts'
 const REMOTE_LOG = 'broker/src/partition/remote/remote-log.ts'
 const PARTITION_READ = 'broker/src/handlers/fetch/partition-read.ts'
 const ISR_PLANS = 'broker/src/cluster/controller/isr-plans.ts'
@@ -77,7 +77,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'session-confirms-leadership',
     focus: 'groups',
     what: 'A live session is taken as proof of leadership, so a deposed coordinator returns a stale committed offset',
-    edits: [{ file: LEADER_ROLE, from: 'this.#cluster.imageFreshness.currentAtMs >= ms', to: 'this.hasLease' }],
+    edits: [{ file: LEADER_ROLE, from: 'this.#ports.imageFreshness.currentAtMs >= ms', to: 'this.hasLease' }],
   },
   {
     name: 'uneven-replicas',
@@ -661,7 +661,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
       {
         file: LEADER_ROLE,
-        from: 'return this.#removedTombstones.areMissedBy(replica, position) || this.#hasMissedMarker(position)',
+        from: 'return this.#partition.removedTombstones.areMissedBy(replica, position) || this.#hasMissedMarker(position)',
         to: 'return false',
       },
     ],
@@ -711,11 +711,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'An imported log has higher leader epochs than the controller assigns to its partition, so the replicas stay divergent',
     edits: [
       {
-        file: 'broker/src/partition/storage/leading-epochs.ts',
+        file: LEADING_EPOCHS,
         from: 'image.replicas.length === 1 ? failed : Math.max(failed, this.#copied)',
         to: 'failed',
       },
-      { file: PARTITION, from: 'this.#image.leaderEpoch <= this.epochs.copied', to: 'false' },
+      { file: LEADING_EPOCHS, from: 'leaderEpoch <= this.#copied', to: 'false' },
     ],
   },
   {

@@ -104,7 +104,7 @@ export class TopicLoad {
   passForgottenEpoch(): boolean {
     const { leader, leaderEpoch } = this.state
     if (leaderEpoch > this.forgottenEpoch) return true
-    this.replica(leader)?.needsEpochAbove(this.forgottenEpoch)
+    this.replica(leader)?.epochs.needAbove(this.forgottenEpoch)
     return false
   }
 

@@ -49,7 +49,13 @@ interface Case {
   readonly problems?: { readonly [brokerId: number]: 'fenced' | 'silent' | 'omits' }
 }
 
-const OWN = { leaderEpoch: 7, highWatermark: 33, logEndOffset: 35, log: { isUsable: true, logStartOffset: 31 } }
+const OWN = {
+  recovery: { isActive: false },
+  leaderEpoch: 7,
+  highWatermark: 33,
+  logEndOffset: 35,
+  log: { isUsable: true, logStartOffset: 31 },
+}
 const LEADS = { leader: 1, isr: [1] }
 const TRUNCATING = { log: { isUsable: false } }
 const NONE = 'LEADER_NOT_AVAILABLE'
@@ -78,7 +84,7 @@ const CASES: [rule: string, Case, offset: number | string, requests: string[]][]
   ["so does this broker's replica before it is open", { state: { isr: [2, 1] }, own: null }, NONE, [TO_LEADER]],
   ['so does its truncation', { state: { isr: [2, 1] }, own: TRUNCATING }, NONE, [TO_LEADER]],
   ['so does its earlier epoch', { state: { isr: [2, 1] }, own: { leaderEpoch: 6 } }, NONE, [TO_LEADER]],
-  ['so does its recovery', { state: LEADS, own: { isRecovering: true } }, NONE, []],
+  ['so does its recovery', { state: LEADS, own: { recovery: { isActive: true } } }, NONE, []],
   ['so does its wait for a new epoch', { state: LEADS, own: { isLeader: false } }, NONE, []],
   ['a partition without a leader has no offset', { state: { leader: -1, isr: [], elr: [3] } }, NONE, []],
   [

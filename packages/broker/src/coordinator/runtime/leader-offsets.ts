@@ -87,7 +87,8 @@ export class LeaderOffsets {
 
   #ownOffset(target: Target, { isReplica, own }: PartitionCheck): LeaderOffset {
     const partition = this.#options.partitions.find(target.topicId, target.state.index)
-    if (partition === undefined || partition.isLeader !== isLeader(target) || partition.isRecovering) return UNAVAILABLE
+    if (partition === undefined || partition.isLeader !== isLeader(target) || partition.recovery.isActive)
+      return UNAVAILABLE
     // An unfinished truncation may be undone by a crash.
     const isSettled = !isReplica || (partition.log.isUsable && partition.leaderEpoch === target.state.leaderEpoch)
     return isSettled ? own(partition) : UNAVAILABLE

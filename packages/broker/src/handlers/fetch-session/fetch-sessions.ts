@@ -271,7 +271,7 @@ interface ConnectionState {
  *
  * Invariant: the stored response of an idle partition equals the result of reading it again. As in a real session, a partition stops being
  * idle when it reports a change (`PartitionListener`), when the request for it changes, or when the reader does (`FetchReader`).
- * A leader whose session has expired reports that only with its next periodic check (`Partition.sessionExpired`).
+ * A leader whose session has expired reports that only with its next periodic check (`LeaderRole.sessionExpired`).
  */
 class ImplicitSessions {
   readonly uncached = new Counter()

@@ -68,7 +68,7 @@ test('an idle partition is read again after a change or a new request, and wakes
   assert.deepEqual([partitions.due().length, partition.waiters.count], [0, 3])
   start(sessionId, 1, { partitions: [requested(1)] })
   assert.deepEqual([partitions.due().map((one) => one.requested.partition), fetching.wakes], [[1], 0])
-  partition.sessionExpired()
+  partition.leaderRole?.sessionExpired()
   partition.resign()
   assert.deepEqual([partitions.due().length, fetching.wakes], [3, 3])
 })

@@ -57,11 +57,11 @@ const failed: Event = ({ log, partition }) => {
 }
 /** Overrides a property of the partition that only tiered storage changes. */
 const tiered =
-  (path: 'partition' | 'logStart', name: string, value: unknown): Event =>
+  (path: 'partition' | 'logStart' | 'recovery', name: string, value: unknown): Event =>
   ({ partition }) =>
-    Object.defineProperty(path === 'partition' ? partition : partition.logStart, name, { value })
+    Object.defineProperty(path === 'partition' ? partition : partition[path], name, { value })
 const leaderUnregistered: Event = ({ parts }) => (parts.image().brokers as Map<number, unknown>).delete(1)
-const recovering = tiered('partition', 'awaitsTakeover', () => true)
+const recovering = tiered('recovery', 'awaitsTakeover', () => true)
 
 /**
  * The log has batches of two records: 0 and 2 in epoch 1, 4 in epoch 3, and 6 and 8 in epoch 5. It starts at 2. The batch at 6 begins a
@@ -232,7 +232,9 @@ const READS: [rule: string, Case, outcome: string | number[]][] = [
       lastFetchedEpoch: 0,
       before: async (fixture) => {
         await deposed(fixture)
-        await fixture.log.finished(fixture.partition.restartAfter({ startOffset: 4, epochs: [], producers: null }))
+        await fixture.log.finished(
+          fixture.partition.recovery.restartAfter({ startOffset: 4, epochs: [], producers: null }),
+        )
       },
     },
     NOT_LEADER,
@@ -298,8 +300,8 @@ for (const [rule, given, isBrief, outcome] of [
 ] as const) {
   test(`a recovering leader with an empty log ${rule}`, async () => {
     const { fixture, partition, read } = await prepared({ fetchOffset: 0, ...given })
-    await fixture.log.finished(partition.restartAfter({ startOffset: 0, epochs: [], producers: null }))
-    for (const event of [recovering, tiered('partition', 'isRecoveringBriefly', isBrief)]) event(fixture)
+    await fixture.log.finished(partition.recovery.restartAfter({ startOffset: 0, epochs: [], producers: null }))
+    for (const event of [recovering, tiered('recovery', 'isBrief', isBrief)]) event(fixture)
     assert.deepEqual(outcomeOf(await read()), outcome)
   })
 }

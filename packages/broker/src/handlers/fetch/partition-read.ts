@@ -330,7 +330,7 @@ function check(fetch: PartitionFetch, partition: Partition, requested: FetchPart
   // This replica was elected while it was truncating its log. Its epochs and offsets are not valid until the truncation has finished.
   if (!partition.log.isUsable || partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const { follower } = fetch.request
-  if (partition.awaitsTakeover() && (follower !== null || !isAtEmptyStart(partition, requested)))
+  if (partition.recovery.awaitsTakeover() && (follower !== null || !isAtEmptyStart(partition, requested)))
     return 'NOT_LEADER_OR_FOLLOWER'
   if (follower === null) return null
   return partition.leaderRole!.needsReset(follower, requested) ? 'OFFSET_OUT_OF_RANGE' : null
@@ -341,7 +341,7 @@ function check(fetch: PartitionFetch, partition: Partition, requested: FetchPart
  * an empty log are exempt. They have no position to lose, and would otherwise retry without backoff throughout an object store outage.
  */
 function isAtEmptyStart(partition: Partition, { fetchOffset }: FetchPartition): boolean {
-  return partition.logEndOffset === 0 && fetchOffset === 0 && !partition.isRecoveringBriefly
+  return partition.logEndOffset === 0 && fetchOffset === 0 && !partition.recovery.isBrief
 }
 
 function preferredReplica(fetch: PartitionFetch, partition: Partition, { fetchOffset }: FetchPartition): number | null {

@@ -124,7 +124,7 @@ export class PendingPartitions {
 }
 
 export function holdsBatches(partition: Partition, { acks }: RequestedPartition): boolean {
-  if (partition.isRecoveringBriefly || partition.batchHold.isActive) return true
+  if (partition.recovery.isBrief || partition.batchHold.isActive) return true
   return partition.leaderRole?.transferHold.holds(acks) === true
 }
 

@@ -7,9 +7,11 @@ import type { ErrorName } from '@ottla/protocol'
 import { batchLeaderEpoch, buildEndTransactionBatch } from '@ottla/protocol/records'
 import { LogFixture, NOW_MS, readBatches, type TestBatch, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { brokerConfig } from '../../testing/broker-fixture.ts'
+import type { DiskReserve } from '../storage/disk-reserve.ts'
 import type { DisklessRecords } from '../storage/diskless-records.ts'
 import { partitionRules } from '../topic-rules.ts'
-import { LeaderAppends, type LeaderRules } from './leader-appends.ts'
+import { rejectBatch } from './batch-validation.ts'
+import { AppendEvents, LeaderAppends, type LeaderRules } from './leader-appends.ts'
 import type { Acks, AppendOutcome, AppendRequest, TransactionMarker } from './partition-requests.ts'
 import { sequenceOf } from './rejected-batches.ts'
 
@@ -22,11 +24,16 @@ const UNVERIFIED = { guard: 'none needed' } as const
 const summary = (result: AppendOutcome) =>
   result.kind === 'appended' ? result.baseOffset : result.kind === 'rejected' ? result.error : result.kind
 
+interface Surroundings extends WithProbes {
+  readonly reserve?: DiskReserve | null
+  readonly isTiered?: boolean
+}
+
 /** The leader of epoch 4, whose log has two records. `events` lists what the appends report. */
 async function leading(
   rules: Partial<LeaderRules> = {},
   diskless: DisklessRecords | null = null,
-  cluster: WithProbes = {},
+  { probes, reserve = null, isTiered = false }: Surroundings = {},
 ) {
   const parts = new LogFixture({ settings: { segmentBytes: 10_000 } })
   const log = await parts.finished(parts.open())
@@ -42,23 +49,25 @@ async function leading(
     appended: ({ acks }: { acks: Acks }, offset: number) => void events.push(`acks=${acks} from ${offset}`),
     awaitAppended: ({ acks }: { acks: Acks }, offset: number) => void events.push(`acks=${acks} up to ${offset}`),
   }
-  const appends = new LeaderAppends(leader, {
-    log,
-    cluster,
-    clock: parts.time,
-    diskless,
-    appendError: () => leader.error,
-    onRejected: (_batch, error) => void events.push(error),
-    onLostMarker: (id) => void events.push(`lost marker of ${id}`),
-    onExpired: ({ records, ageMs }) => void events.push(`${records} expired at ${ageMs} ms`),
-  })
+  const noteRejected = (_: unknown, error: ErrorName) => void events.push(error)
+  const partition = {
+    ...{ topicName: 't', log, rules: leader.rules, isTiered, logStart: { diskless } },
+    get appendError() {
+      return leader.error
+    },
+    leaderRole: { appends: { noteRejected } as unknown as LeaderAppends } as { appends: LeaderAppends } | null,
+    transactions: { reportLostMarker: (id: number) => void events.push(`lost marker of ${id}`) },
+  }
+  const appendEvents = new AppendEvents({ clock: parts.time, logger: parts.logger })
+  appendEvents.expired.add = (_, { records, ageMs }) => void events.push(`${records} expired at ${ageMs} ms`)
+  const appends = new LeaderAppends(leader, { partition, ports: { probes, clock: parts.time, appendEvents }, reserve })
   const append = (batch: TestBatch, request: Partial<AppendRequest> = {}) => {
     const buffer = testBatch(batch)
     return appends.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, ...request })
   }
   const mark = (marker: Partial<TransactionMarker> = {}, acks: Acks = -1) =>
     appends.appendMarker({ ...MARKER, ...marker }, { acks, timeoutMs: 1000 })
-  return { parts, log, leader, appends, events, append, mark }
+  return { parts, log, leader, partition, appends, events, append, mark }
 }
 
 for (const [acks, state, batch, marker] of [
@@ -232,6 +241,18 @@ for (const [when, change, expected] of [
   })
 }
 
+test('a diskless batch is rejected if this broker has become a follower during its upload', async () => {
+  const { upload, records } = objectStore()
+  const { parts, leader, partition, append } = await leading({}, records)
+  const storing = append({})
+  assert.ok(storing.kind === 'storing')
+  const { bytes, onResult } = await parts.finished(upload)
+  leader.isOver = true
+  partition.leaderRole = null
+  onResult(bytes)
+  assert.equal(summary(await parts.finished(storing.result)), 'NOT_LEADER_OR_FOLLOWER')
+})
+
 test('the age of a diskless batch is measured when its upload has ended', async () => {
   const { upload, records } = objectStore()
   const { parts, events, append } = await leading({ expiresAfterMs: 5000 }, records)
@@ -285,3 +306,38 @@ test('a simulated rejection still appends the marker, and applies only to acks=a
   assert.deepEqual([mark(), mark({}, 'internal')].map(summary), ['INVALID_PRODUCER_EPOCH', 3])
   assert.deepEqual(events, ['acks=-1 from 2', 'acks=internal from 3'])
 })
+
+for (const [hasSpace, expected] of [
+  [true, 2],
+  [false, 'KAFKA_STORAGE_ERROR'],
+] as const) {
+  test(`a batch that the disk reserve ${hasSpace ? 'admits' : 'refuses'} is charged without the rest of its request`, async () => {
+    const charged: number[] = []
+    const reserve = { admitProduced: (bytes: number) => charged.push(bytes) > 0 && hasSpace } as DiskReserve
+    const { append } = await leading({}, null, { reserve })
+    const batch = testBatch()
+    const buffer = Buffer.concat([Buffer.alloc(30), batch, Buffer.alloc(5)])
+    const result = append({}, { buffer, at: 30, end: 30 + batch.length })
+    assert.deepEqual([summary(result), charged], [expected, [batch.length]])
+  })
+}
+
+const WITH_SCHEMAS = partitionRules(brokerConfig(), {
+  configs: new Map([['confluent.value.schema.validation', 'true']]),
+})
+const reserveThatIs = (isLow: boolean) => ({ reserve: { isLow } as DiskReserve })
+
+for (const [what, rules, surroundings, inspection, isTracked] of [
+  ['an ordinary topic', {}, {}, undefined, false],
+  ['a tiered topic', {}, { isTiered: true }, undefined, true],
+  ['a topic with schema validation', WITH_SCHEMAS, {}, undefined, true],
+  ['a failed inspection', {}, {}, rejectBatch('KAFKA_STORAGE_ERROR'), true],
+  ['a disk above its reserve', {}, reserveThatIs(false), undefined, false],
+  ['a disk below its reserve', {}, reserveThatIs(true), undefined, true],
+] as const) {
+  test(`with ${what}, a rejected first batch ${isTracked ? 'blocks' : 'does not block'} its successors`, async () => {
+    const { log, appends } = await leading(rules, null, surroundings)
+    appends.noteRejected(sequenceOf(testBatch(OF_7), 0), 'KAFKA_STORAGE_ERROR', inspection)
+    assert.equal(appends.rejected.isOvertakenBy(testBatch({ ...OF_7, baseSequence: 1 }), 0, log.producers), isTracked)
+  })
+}

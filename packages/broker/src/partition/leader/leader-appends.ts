@@ -6,6 +6,7 @@
  * bytes are written at the end of the event loop iteration, and one fsync then covers all batches that need it.
  */
 import { assert, deferred } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
@@ -18,6 +19,7 @@ import {
   buildEndTransactionBatch,
 } from '@ottla/protocol/records'
 import type { Log, ProducerStates, SequenceCheck } from '@ottla/storage'
+import { BELOW_RESERVE_MESSAGE, type DiskReserve } from '../storage/disk-reserve.ts'
 import type { DisklessRecords } from '../storage/diskless-records.ts'
 import { isStorageFailure, nullOnStorageFailure } from '../storage/storage-failures.ts'
 import {
@@ -27,6 +29,7 @@ import {
   type ValidBatch,
   validateBatch,
 } from './batch-validation.ts'
+import { ExpiredAppends } from './expired-appends.ts'
 import type { AckRequest, AppendOutcome, AppendRequest, AppendResult, TransactionMarker } from './partition-requests.ts'
 import { type BatchSequence, RejectedBatches, sequenceOf } from './rejected-batches.ts'
 import { TransactionGuards } from './transaction-guards.ts'
@@ -37,12 +40,6 @@ export interface LeaderRules extends AppendRules {
   readonly minInSyncReplicas: number
   /** Retention may delete a record whose timestamp is older than this. Infinity if retention ignores timestamps. */
   readonly expiresAfterMs: number
-}
-
-export interface ExpiredBatch {
-  readonly records: number
-  /** The age of the newest record. */
-  readonly ageMs: number
 }
 
 /** The part of `LeaderRole` that the append path needs. */
@@ -56,20 +53,41 @@ interface AppendingLeader {
   awaitAppended(request: AckRequest, lastOffset: number): void
 }
 
-export interface LeaderAppendsOptions {
+/** The part of `Partition` that the append path needs. */
+export interface AppendingPartition {
+  readonly topicName: string
   readonly log: Log
-  readonly cluster: WithProbes
-  readonly clock: Clock
-  /** Null unless the topic is diskless. */
-  readonly diskless: DisklessRecords | null
+  readonly rules: Pick<AppendRules, 'schemas'>
+  readonly isTiered: boolean
   /** The error that currently prevents appends, or null. */
-  readonly appendError: () => ErrorName | null
-  /** Called when a batch is rejected after waiting for the object store. The partition may have a newer `LeaderRole` by then. */
-  readonly onRejected: (batch: BatchSequence, error: ErrorName) => void
-  /** Called when an abort marker was appended in place of a transaction's lost marker. See `forgottenTransaction`. */
-  readonly onLostMarker: (producerId: number) => void
-  /** Called when a batch was appended whose records are all past their retention already. */
-  readonly onExpired: (batch: ExpiredBatch) => void
+  readonly appendError: ErrorName | null
+  /** `diskless` is null unless the topic is diskless. */
+  readonly logStart: { readonly diskless: DisklessRecords | null }
+  /** The current role, which may be a later one by the time that an upload ends. */
+  readonly leaderRole: { readonly appends: LeaderAppends } | null
+  readonly transactions: { reportLostMarker(producerId: number): void }
+}
+
+/** Records what the operator should know about the appends of all leaders on a broker. metrics/ reads the counters. */
+export class AppendEvents {
+  readonly expired: ExpiredAppends
+
+  constructor(ports: { readonly clock: Clock; readonly logger: Logger }) {
+    this.expired = new ExpiredAppends(ports)
+  }
+}
+
+/** The part of `LeaderPorts` that the append path needs. */
+export interface AppendPorts extends WithProbes {
+  readonly clock: Clock
+  readonly appendEvents: AppendEvents
+}
+
+interface LeaderAppendsOptions {
+  readonly partition: AppendingPartition
+  readonly ports: AppendPorts
+  /** The reserve of the log's disk. Null if the partition may use it up. */
+  readonly reserve: DiskReserve | null
 }
 
 const IS_MIRROR = 'The topic is a mirror of another cluster and read-only until it is promoted (ottla link promote)'
@@ -79,33 +97,27 @@ export class LeaderAppends {
   /** The rejected batches. They are discarded when the role ends, because another leader may accept the retries. */
   readonly rejected: RejectedBatches
   readonly #leader: AppendingLeader
+  readonly #partition: AppendingPartition
+  readonly #ports: AppendPorts
+  readonly #reserve: DiskReserve | null
   readonly #log: Log
-  readonly #probes: WithProbes['probes']
-  readonly #clock: Clock
   readonly #diskless: DisklessRecords | null
-  readonly #appendError: () => ErrorName | null
-  readonly #onRejected: LeaderAppendsOptions['onRejected']
-  readonly #onLostMarker: (producerId: number) => void
-  readonly #onExpired: LeaderAppendsOptions['onExpired']
 
-  constructor(leader: AppendingLeader, options: LeaderAppendsOptions) {
+  constructor(leader: AppendingLeader, { partition, ports, reserve }: LeaderAppendsOptions) {
+    this.rejected = new RejectedBatches(ports.clock)
     this.#leader = leader
-    this.#log = options.log
-    this.#probes = options.cluster.probes
-    this.#clock = options.clock
-    this.rejected = new RejectedBatches(options.clock)
-    this.#diskless = options.diskless
-    this.#appendError = options.appendError
-    this.#onRejected = options.onRejected
-    this.#onLostMarker = options.onLostMarker
-    this.#onExpired = options.onExpired
+    this.#partition = partition
+    this.#ports = ports
+    this.#reserve = reserve
+    this.#log = partition.log
+    this.#diskless = partition.logStart.diskless
   }
 
   append(request: AppendRequest): AppendOutcome {
-    const rejection = this.#rejectionOf(request)
+    const rejection = this.checkSpace(request.end - request.at) ?? this.#rejectionOf(request)
     if (rejection !== null) return rejection
     const { buffer, at, end, inspection, acks } = request
-    const nowMs = this.#clock.wallMs()
+    const nowMs = this.#ports.clock.wallMs()
     const toValidate = { buffer, at, end, nowMs, isInternal: acks === 'internal', inspection }
     const validated = validateBatch(toValidate, this.#leader.rules)
     if (validated.kind === 'rejected') return validated
@@ -114,11 +126,26 @@ export class LeaderAppends {
       : this.#store(this.#diskless, request, validated)
   }
 
+  /** Returns the rejection of a new batch of this size while the disk is below its reserve, and otherwise null. */
+  checkSpace(bytes: number): BatchRejection | null {
+    return this.#reserve?.admitProduced(bytes) === false
+      ? rejectBatch('KAFKA_STORAGE_ERROR', BELOW_RESERVE_MESSAGE)
+      : null
+  }
+
+  /** See rejected-batches.ts. Called for every rejected producer batch, even if it is rejected before `append`. */
+  noteRejected(batch: BatchSequence, error: ErrorName, inspection?: AppendRequest['inspection']): void {
+    const { isTiered, rules } = this.#partition
+    // Schema id validation may have been disabled while the inspection waited for the registry.
+    const isTracked = isTiered || rules.schemas !== undefined || inspection?.kind === 'rejected'
+    if (isTracked || this.#reserve?.isLow === true) this.rejected.add(batch, error)
+  }
+
   #rejectionOf({ acks }: AppendRequest): BatchRejection | null {
     assert(!this.#leader.isOver, 'Cannot append because this broker is no longer the leader')
     if (this.#leader.rules.isMirror) return rejectBatch('POLICY_VIOLATION', IS_MIRROR)
     if (acks !== -1) return null
-    const isUnderMinIsr = this.#leader.isUnderMinIsr || this.#probes?.buggify('leader.not-enough-replicas')
+    const isUnderMinIsr = this.#leader.isUnderMinIsr || this.#ports.probes?.buggify('leader.not-enough-replicas')
     return isUnderMinIsr ? rejectBatch('NOT_ENOUGH_REPLICAS') : null
   }
 
@@ -161,7 +188,7 @@ export class LeaderAppends {
     const baseOffset = log.append(batch, at, { leaderEpoch, appendTimeMs: nowMs })
     // If the segment is full or many bytes are buffered, the log writes to the disk immediately, and that write may have failed.
     if (log.isOffline) return rejectBatch('KAFKA_STORAGE_ERROR')
-    if (baseOffset === this.#leader.epochStartOffset) this.#probes?.reach('leader.first-append')
+    if (baseOffset === this.#leader.epochStartOffset) this.#ports.probes?.reach('leader.first-append')
     if (request.guard !== undefined) this.guards.begun(producerId, batchProducerEpoch(batch, at))
     this.#reportIfExpired(batch, at, nowMs)
     this.#leader.appended(request, baseOffset)
@@ -171,7 +198,8 @@ export class LeaderAppends {
   #reportIfExpired(batch: Buffer, at: number, nowMs: number): void {
     const timestampMs = batchMaxTimestamp(batch, at)
     if (timestampMs < 0 || nowMs - timestampMs <= this.#leader.rules.expiresAfterMs) return
-    this.#onExpired({ records: batchRecordCount(batch, at), ageMs: nowMs - timestampMs })
+    const expired = { records: batchRecordCount(batch, at), ageMs: nowMs - timestampMs }
+    this.#ports.appendEvents.expired.add(this.#partition.topicName, expired)
   }
 
   /**
@@ -188,7 +216,7 @@ export class LeaderAppends {
       )
     const { promise: result, resolve } = deferred<AppendResult>()
     const append = (reference: Buffer): AppendResult => {
-      const error = this.#leader.isOver ? 'NOT_LEADER_OR_FOLLOWER' : this.#appendError()
+      const error = this.#leader.isOver ? 'NOT_LEADER_OR_FOLLOWER' : this.#partition.appendError
       if (error !== null) return rejectBatch(error)
       const later = { buffer: reference, at: 0, end: reference.length, acks, timeoutMs, waiter, guard }
       const rejection = this.#rejectionOf(later)
@@ -196,7 +224,7 @@ export class LeaderAppends {
       return this.#appendValid(
         later,
         { kind: 'valid', buffer: reference, at: 0, logAppendTimeMs },
-        this.#clock.wallMs(),
+        this.#ports.clock.wallMs(),
       )
     }
     const sequence = sequenceOf(buffer, at)
@@ -205,7 +233,7 @@ export class LeaderAppends {
       onResult: (outcome) => {
         const appended =
           outcome instanceof Error ? rejectBatch('KAFKA_STORAGE_ERROR', outcome.message) : append(outcome)
-        if (appended.kind === 'rejected') this.#onRejected(sequence, appended.error)
+        if (appended.kind === 'rejected') this.#partition.leaderRole?.appends.noteRejected(sequence, appended.error)
         resolve(appended)
       },
     })
@@ -228,7 +256,7 @@ export class LeaderAppends {
     if (rejection === null) return rejectBatch('KAFKA_STORAGE_ERROR')
     if (rejection !== 'none') return rejectBatch(rejection)
     const { producerId, epoch: producerEpoch, coordinatorEpoch, outcome } = marker
-    const nowMs = this.#clock.wallMs()
+    const nowMs = this.#ports.clock.wallMs()
     const isCommit = outcome === 'commit'
     const batch = buildEndTransactionBatch({
       commit: isCommit,
@@ -241,11 +269,11 @@ export class LeaderAppends {
     const baseOffset = nullOnStorageFailure(() => log.append(batch, 0, { leaderEpoch, appendTimeMs: nowMs }))
     if (baseOffset === null || log.isOffline) return rejectBatch('KAFKA_STORAGE_ERROR')
     this.guards.ended(producerId, producerEpoch)
-    this.#probes?.reach('transaction.marker-appended')
+    this.#ports.probes?.reach('transaction.marker-appended')
     // Simulates a retried marker that is rejected because a newer epoch was written after the original marker.
-    const isRejected = acks === -1 && this.#probes?.buggify('transaction.marker-rejected')
+    const isRejected = acks === -1 && this.#ports.probes?.buggify('transaction.marker-rejected')
     this.#leader.appended(isRejected ? { acks, timeoutMs } : request, baseOffset)
-    if (marker.replacesLost === true) this.#onLostMarker(producerId)
+    if (marker.replacesLost === true) this.#partition.transactions.reportLostMarker(producerId)
     return isRejected ? rejectBatch('INVALID_PRODUCER_EPOCH') : { kind: 'appended', baseOffset, logAppendTimeMs: -1 }
   }
 

@@ -93,9 +93,12 @@ for (const [image, session, silentMs, hasLease, mayHaveNewLeader, isAbandoned] o
       [role.hasLease, role.mayHaveNewLeader, role.isAbandoned],
       [hasLease, mayHaveNewLeader, isAbandoned],
     )
-    partition.sessionExpired()
+    let wakes = 0
+    partition.waiters.add({ wake: () => void wakes++ })
+    role.sessionExpired()
     await one.settle()
     assert.equal(produced.outcome, isAbandoned ? 'REQUEST_TIMED_OUT' : image === ALONE ? 'done' : 'waiting')
+    assert.equal(wakes, isAbandoned ? 1 : 0, 'readers are woken together with the producers')
   })
 }
 
@@ -375,7 +378,7 @@ test('a follower need not reset its log if its own retention has emptied it, or 
 
 test('a recovering leader commits nothing, because the takeover may still discard its records', async () => {
   const { partition, fetch } = await leading()
-  Object.defineProperty(partition, 'isRecovering', { value: true })
+  Object.defineProperty(partition.recovery, 'isActive', { value: true })
   fetch(2, 10)
   assert.equal(partition.highWatermark, 0)
 })

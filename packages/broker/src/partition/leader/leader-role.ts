@@ -6,27 +6,29 @@
  * (leader-epoch-state.ts).
  */
 import { assert } from '@ottla/base'
-import type { WithProbes } from '@ottla/base/probes'
-import type { Clock, Timers } from '@ottla/base/time'
+import type { Timers } from '@ottla/base/time'
 import type { PartitionImage, Uuid } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import type { Log } from '@ottla/storage'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import type { ImageFreshness } from '../../cluster/membership/session-confirmation.ts'
+import type { DiskReserve } from '../storage/disk-reserve.ts'
 import type { CopiedRange, RemovedTombstones, ReplicaProcess } from '../storage/removed-tombstones.ts'
 import { nullOnStorageFailure } from '../storage/storage-failures.ts'
 import { Acknowledgements } from './acknowledgements.ts'
 import type { FetchWaiters } from './fetch-waiters.ts'
 import type { HighWatermark } from './high-watermark.ts'
 import type { ProposedIsr } from './isr-changes.ts'
-import { LeaderAppends, type LeaderAppendsOptions, type LeaderRules } from './leader-appends.ts'
+import { type AppendingPartition, type AppendPorts, LeaderAppends, type LeaderRules } from './leader-appends.ts'
 import { type IsrProposal, type JoiningRules, type KnownBrokers, LeaderEpochState } from './leader-epoch-state.ts'
 import { LeadershipConfirmations } from './leadership-confirmations.ts'
 import type { AckRequest, FollowerProgress } from './partition-requests.ts'
 import { TransferHold } from './transfer-hold.ts'
 
-/** The cluster services that the leader of a partition depends on. */
-export interface LeaderCluster extends WithProbes {
+/** Everything that a leader needs from outside its partition. All leaders of a broker share one such object. */
+export interface LeaderPorts extends AppendPorts {
+  readonly brokerId: number
+  readonly timers: Timers
   readonly session: BrokerSession
   readonly imageFreshness: Pick<ImageFreshness, 'currentAtMs' | 'refresh'>
   readonly brokers: KnownBrokers
@@ -37,36 +39,33 @@ export interface LeaderCluster extends WithProbes {
   readonly scheduleRecheck: (recheck: () => void) => void
 }
 
-export interface LeaderRoleOptions extends LeaderAppendsOptions {
+/** The part of `Partition` that its leader needs. */
+interface LedPartition extends AppendingPartition {
   readonly topicId: Uuid
-  readonly localBrokerId: number
   readonly image: PartitionImage
   readonly rules: LeaderRules
-  readonly removedTombstones: RemovedTombstones
   /** The partition's start offset. With tiered storage it may be below the local log start offset. */
-  readonly logStartOffset: () => number
+  readonly logStartOffset: number
+  readonly removedTombstones: RemovedTombstones
+  /** Active while the log of a tiered partition may still be discarded in favor of the uploaded records (remote/takeover.ts). */
+  readonly recovery: { readonly isActive: boolean }
+  readonly waiters: FetchWaiters
+}
+
+interface LeaderRoleOptions {
+  readonly ports: LeaderPorts
   readonly highWatermark: HighWatermark
-  /** Whether the log of a tiered partition may still be discarded in favor of the uploaded records (remote/takeover.ts). */
-  readonly isRecovering: () => boolean
-  readonly fetches: FetchWaiters
-  readonly cluster: LeaderCluster
-  readonly timers: Timers
+  /** See `LeaderAppendsOptions`. */
+  readonly reserve: DiskReserve | null
 }
 
 export class LeaderRole {
   readonly appends: LeaderAppends
   readonly transferHold: TransferHold
-  readonly #topicId: Uuid
-  readonly #localBrokerId: number
+  readonly #partition: LedPartition
+  readonly #ports: LeaderPorts
   readonly #log: Log
-  readonly #logStartOffset: () => number
   readonly #highWatermark: HighWatermark
-  readonly #isRecovering: () => boolean
-  readonly #fetches: FetchWaiters
-  readonly #cluster: LeaderCluster
-  readonly #clock: Clock
-  readonly #timers: Timers
-  readonly #removedTombstones: RemovedTombstones
   readonly #acknowledgements: Acknowledgements
   #image: PartitionImage
   #rules: LeaderRules
@@ -78,23 +77,16 @@ export class LeaderRole {
   #isOver = false
 
   /** The caller must call `advance` next. */
-  constructor(options: LeaderRoleOptions) {
-    this.#topicId = options.topicId
-    this.#localBrokerId = options.localBrokerId
-    this.#log = options.log
-    this.#logStartOffset = options.logStartOffset
-    this.#highWatermark = options.highWatermark
-    this.#isRecovering = options.isRecovering
-    this.#fetches = options.fetches
-    this.#cluster = options.cluster
-    this.#clock = options.clock
-    this.#timers = options.timers
-    this.#removedTombstones = options.removedTombstones
-    this.appends = new LeaderAppends(this, options)
-    this.transferHold = new TransferHold(options.clock)
-    this.#acknowledgements = new Acknowledgements(options)
-    this.#image = options.image
-    this.#rules = options.rules
+  constructor(partition: LedPartition, { ports, highWatermark, reserve }: LeaderRoleOptions) {
+    this.appends = new LeaderAppends(this, { partition, ports, reserve })
+    this.transferHold = new TransferHold(ports.clock)
+    this.#partition = partition
+    this.#ports = ports
+    this.#log = partition.log
+    this.#highWatermark = highWatermark
+    this.#acknowledgements = new Acknowledgements({ log: partition.log, clock: ports.clock, timers: ports.timers })
+    this.#image = partition.image
+    this.#rules = partition.rules
     this.#term = this.#newTerm()
   }
 
@@ -116,17 +108,17 @@ export class LeaderRole {
     const isAllSynced = log.syncedOffset === log.logEndOffset
     if (!isAllSynced && log.isUsable) log.startSync()
     return new LeaderEpochState(this.#image, {
-      localId: this.#localBrokerId,
-      localBrokerEpoch: this.#cluster.session.epoch,
+      localId: this.#ports.brokerId,
+      localBrokerEpoch: this.#ports.session.epoch,
       epochStartOffset: log.logEndOffset,
-      nowMs: this.#clock.monotonicMs(),
+      nowMs: this.#ports.clock.monotonicMs(),
     })
   }
 
   /** Applies a new image with the same leader epoch. */
   update(image: PartitionImage): void {
     this.#image = image
-    this.#term.update(image, this.#clock.monotonicMs())
+    this.#term.update(image, this.#ports.clock.monotonicMs())
     this.advance()
   }
 
@@ -140,7 +132,7 @@ export class LeaderRole {
 
   /** Whether the controller may have elected a follower as the new leader, because this broker's session has expired. */
   get mayHaveNewLeader(): boolean {
-    return !this.#term.isAlone && this.#cluster.session.isExpired
+    return !this.#term.isAlone && this.#ports.session.isExpired
   }
 
   /**
@@ -148,18 +140,18 @@ export class LeaderRole {
    * they discover a new leader, so in this state the broker forces clients to refresh their metadata.
    */
   get isAbandoned(): boolean {
-    return this.mayHaveNewLeader && !this.#term.isFollowed(this.#clock.monotonicMs())
+    return this.mayHaveNewLeader && !this.#term.isFollowed(this.#ports.clock.monotonicMs())
   }
 
   /** Whether this leader holds its lease, which rules out a failover to another replica. */
   get hasLease(): boolean {
-    return this.#term.isAlone || this.#cluster.session.isLive
+    return this.#term.isAlone || this.#ports.session.isLive
   }
 
   /** Whether it is already proven that no other broker had taken over by the given monotonic time (leadership-confirmations.ts). */
   wasLeaderAt(ms: number): boolean {
     if (this.#isOver || this.#isResigned) return false
-    return this.#term.followersConfirmSince(ms) || this.#cluster.imageFreshness.currentAtMs >= ms
+    return this.#term.followersConfirmSince(ms) || this.#ports.imageFreshness.currentAtMs >= ms
   }
 
   /** Calls `done` with true as soon as `wasLeaderAt(ms)` is true, possibly synchronously, or with false on a timeout or a leader change. */
@@ -168,12 +160,12 @@ export class LeaderRole {
     if (this.wasLeaderAt(ms)) return done(true)
     this.#confirmations ??= new LeadershipConfirmations({
       wasLeaderAt: (sinceMs) => this.wasLeaderAt(sinceMs),
-      refreshImage: () => this.#cluster.imageFreshness.refresh(),
-      clock: this.#clock,
-      timers: this.#timers,
+      refreshImage: () => this.#ports.imageFreshness.refresh(),
+      clock: this.#ports.clock,
+      timers: this.#ports.timers,
     })
     this.#confirmations.add(ms, done)
-    this.#fetches.wakeFollowers()
+    this.#partition.waiters.wakeFollowers()
   }
 
   /** A follower's fetch helps to confirm leadership only if it is sent after this time; −Infinity if no confirmation is needed. */
@@ -184,7 +176,7 @@ export class LeaderRole {
   /** In-sync followers that have not fetched for a second, while uncommitted records exist. */
   get unresponsiveFollowers(): readonly number[] {
     if (this.#highWatermark.offset === this.#log.logEndOffset) return []
-    return this.#term.unresponsiveFollowers(this.#clock.monotonicMs())
+    return this.#term.unresponsiveFollowers(this.#ports.clock.monotonicMs())
   }
 
   /** Whether some records from before the election are not yet known to be committed. */
@@ -199,7 +191,7 @@ export class LeaderRole {
 
   /** The lowest log start offset of all live or electable replicas; −1 while any of them is unknown. */
   get lowWatermark(): number {
-    return this.#term.lowWatermark(this.#logStartOffset(), this.#cluster.brokers)
+    return this.#term.lowWatermark(this.#partition.logStartOffset, this.#ports.brokers)
   }
 
   /** Whether too few replicas are in sync to commit anything. */
@@ -272,7 +264,7 @@ export class LeaderRole {
    * 5. a new leader epoch (`Partition.#takeRole`),
    * 6. the controller has rejected a proposed ISR (`#propose`),
    * 7. the topic's settings have changed (`configure`),
-   * 8. a tiered log has been compared with its manifest (`LogComparison.compare`).
+   * 8. the recovery of a tiered leader has ended (`LeaderRecovery.end`).
    * It is also called by `scheduleRecheck`, in case a joining follower has failed or the comparison has timed out.
    */
   readonly advance = (): void => {
@@ -281,20 +273,20 @@ export class LeaderRole {
     if (this.#isOver || this.#log.changes.isTruncating) return
     const term = this.#term
     if (!term.isAlone) {
-      this.#fetches.wakeFollowers()
+      this.#partition.waiters.wakeFollowers()
       // Without a live session, committing is safe only if other in-sync replicas have confirmed the records, which then survive any
       // election. A leader that is the only ISR member could commit records that a new leader does not have.
-      if (!this.#cluster.session.isLive && term.isAloneInSync) return
+      if (!this.#ports.session.isLive && term.isAloneInSync) return
     }
     const { writtenOffset, isCaching } = this.#log
     const syncedOffset = isCaching ? writtenOffset : this.#log.syncedOffset
     const own = { writtenOffset, syncedOffset, firstUnsyncedAcksAll: this.#acknowledgements.firstUnsyncedAcksAll }
     const next = this.#cappedByJoiningReplicas(term.highWatermark(own, this.#rules.minInSyncReplicas))
     // The takeover may still discard the log's tail. It calls `advance` when it ends.
-    if (this.#isRecovering()) return
+    if (this.#partition.recovery.isActive) return
     if (!this.#highWatermark.advance(next)) return
     this.#acknowledgements.committed(next)
-    this.#fetches.wake()
+    this.#partition.waiters.wake()
   }
 
   /** Limits the next high watermark to the offset of a follower that is about to join the ISR, which could otherwise never catch up. */
@@ -302,13 +294,13 @@ export class LeaderRole {
     if (next <= this.#highWatermark.offset || !this.#term.isAnyOutOfSync) return next
     const joined = this.#term.endOfJoiners(this.#joiningRules)
     // Schedule a recheck, because no fetch will call `advance` if the follower fails or stops fetching.
-    if (joined < next) this.#cluster.scheduleRecheck(this.advance)
+    if (joined < next) this.#ports.scheduleRecheck(this.advance)
     return Math.min(next, joined)
   }
 
   get #joiningRules(): JoiningRules {
-    const { brokers, lagMaxMs } = this.#cluster
-    return { brokers, lagMaxMs: lagMaxMs(), nowMs: this.#clock.monotonicMs() }
+    const { brokers, lagMaxMs } = this.#ports
+    return { brokers, lagMaxMs: lagMaxMs(), nowMs: this.#ports.clock.monotonicMs() }
   }
 
   /**
@@ -320,7 +312,7 @@ export class LeaderRole {
     // Copy the fields one by one, because a spread is slow and this runs for each partition of each replica fetch.
     const { replicaId, brokerEpoch, fetchOffset, logStartOffset, sentAfterMs, claim } = progress
     const leaderEndOffset = this.#log.logEndOffset
-    const nowMs = this.#clock.monotonicMs()
+    const nowMs = this.#ports.clock.monotonicMs()
     const observed = term.observeFetch({
       replicaId,
       brokerEpoch,
@@ -334,9 +326,9 @@ export class LeaderRole {
     if (observed === 'rejected') return false
     if (observed === 'moved') this.advance()
     this.#confirmations?.check()
-    const own = { highWatermark: this.#highWatermark.offset, logStartOffset: this.#logStartOffset() }
-    if (term.mayJoin(replicaId, own, this.#cluster.brokers)) {
-      this.#cluster.probes?.reach('isr.expansion-proposed')
+    const own = { highWatermark: this.#highWatermark.offset, logStartOffset: this.#partition.logStartOffset }
+    if (term.mayJoin(replicaId, own, this.#ports.brokers)) {
+      this.#ports.probes?.reach('isr.expansion-proposed')
       this.#propose(term.proposeWith(replicaId))
     }
     return true
@@ -345,8 +337,8 @@ export class LeaderRole {
   /** Whether any out-of-sync replica has made progress recently. */
   get isAnyCatchingUp(): boolean {
     return this.#term.isAnyCatchingUp(
-      this.#clock.monotonicMs(),
-      this.#cluster.probes?.knob('cleaner.catch-up-pause-ms'),
+      this.#ports.clock.monotonicMs(),
+      this.#ports.probes?.knob('cleaner.catch-up-pause-ms'),
     )
   }
 
@@ -374,7 +366,7 @@ export class LeaderRole {
     // The same applies to a member of the last known ELR that has all committed records.
     if (lastKnownElr.includes(replica.replicaId) && position.fetchOffset >= this.#highWatermark.offset) return false
     if (this.#hasUnverifiedStart(replica, position)) return true
-    return this.#removedTombstones.areMissedBy(replica, position) || this.#hasMissedMarker(position)
+    return this.#partition.removedTombstones.areMissedBy(replica, position) || this.#hasMissedMarker(position)
   }
 
   /**
@@ -384,7 +376,7 @@ export class LeaderRole {
    */
   #hasUnverifiedStart({ replicaId }: ReplicaProcess, { fetchOffset, logStartOffset }: CopiedRange): boolean {
     const isFirstFetch = this.#term.syncedOffsetOf(replicaId) < 0
-    return isFirstFetch && fetchOffset === logStartOffset && logStartOffset > this.#logStartOffset()
+    return isFirstFetch && fetchOffset === logStartOffset && logStartOffset > this.#partition.logStartOffset
   }
 
   /**
@@ -392,7 +384,7 @@ export class LeaderRole {
    * checked, because the leader cannot determine which transactions are open at the fetch offset of a follower that lags further behind.
    */
   #hasMissedMarker({ fetchOffset, firstOpenOffset = -1 }: CopiedRange): boolean {
-    if (firstOpenOffset < 0 || firstOpenOffset >= this.#removedTombstones.endOffset) return false
+    if (firstOpenOffset < 0 || firstOpenOffset >= this.#partition.removedTombstones.endOffset) return false
     if (fetchOffset < this.joinOffset) return false
     return firstOpenOffset < (nullOnStorageFailure(() => this.#log.producers.firstOpenOffsetAt(fetchOffset)) ?? -1)
   }
@@ -404,9 +396,9 @@ export class LeaderRole {
 
   /** Proposes removing any lagging followers from the ISR. */
   dropLaggingFollowers(configuredLagMs: number): void {
-    const { probes } = this.#cluster
+    const { probes } = this.#ports
     const lagMaxMs = probes?.buggify('isr.no-lag-allowed') ? 0 : configuredLagMs
-    const nowMs = this.#clock.monotonicMs()
+    const nowMs = this.#ports.clock.monotonicMs()
     const proposal = this.#term.proposeWithoutLagging({ leaderEndOffset: this.#log.logEndOffset, nowMs, lagMaxMs })
     if (!proposal) return
     probes?.reach('isr.shrink-proposed')
@@ -417,8 +409,8 @@ export class LeaderRole {
     const { index, leaderEpoch } = this.#image
     const term = this.#term
     const isSameTerm = (): boolean => !this.#isOver && this.#term === term
-    this.#cluster.propose({
-      topicId: this.#topicId,
+    this.#ports.propose({
+      topicId: this.#partition.topicId,
       index,
       leaderEpoch,
       proposal,
@@ -436,6 +428,16 @@ export class LeaderRole {
     assert(!this.#isOver, 'The leader role must not have ended')
     this.#term.verify(this.#log.logEndOffset)
     this.#acknowledgements.verify(this.#highWatermark.offset)
+  }
+
+  /**
+   * Called repeatedly while the broker's session is expired. Fails the pending produce requests if the followers have stopped fetching from
+   * this leader, so that the producers discover the new leader.
+   */
+  sessionExpired(): void {
+    if (!this.isAbandoned) return
+    this.failProducers(new ProtocolError('REQUEST_TIMED_OUT'))
+    this.#partition.waiters.wake()
   }
 
   /** Fails the producers that wait for an acknowledgement. */

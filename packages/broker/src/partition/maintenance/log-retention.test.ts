@@ -49,7 +49,7 @@ async function filled({ hours = [2, 2, 2, 0], copied, configs = ONE_HOUR, ...res
   const topic = { id: 'T', configs, ...rest }
   const remote = { copiedEndOffset: copied, close: () => {}, recoverSoon: () => {} } as RemoteRecords
   await one.open([topic], { remoteStorage: () => (copied ? { open: () => ({ remote, diskless: null }) } : null) })
-  if (one.find('T').isRecovering) one.find('T').endRecovery()
+  if (one.find('T').recovery.isActive) one.find('T').recovery.end()
   for (const age of hours) await fill(one, 1, { ageMs: age * 3_600_000 })
   const [partition, directory] = [one.find('T'), one.directories[0]!]
   const held = { partition, directory }

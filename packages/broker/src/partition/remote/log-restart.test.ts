@@ -44,8 +44,7 @@ async function restart(given: Case) {
   objects.get = (...request) => during('read', given.readError).then(() => get(...request))
   Object.assign(partition, {
     rules: { ...RULES, ...given.rules },
-    leaderRole: producersWaiting === 0 ? null : { producersWaiting },
-    beginRecovery: () => void steps.push('recover'),
+    leaderRole: producersWaiting === 0 ? null : { producersWaiting, lowWatermark: -1 },
     truncatedRecords: {
       save: async (_, { offset, reason, isWanted }) => {
         await during('save', given.saveError)
@@ -53,11 +52,14 @@ async function restart(given: Case) {
         return '/saved'
       },
     },
+  } satisfies Partial<TieredPartition>)
+  Object.assign(partition.recovery, {
+    begin: () => void steps.push('recover'),
     restartAfter: async ({ startOffset, epochs, producers }) => {
       await during('restart')
       steps.push(`restart at ${startOffset}, epochs [${epochs.map(({ epoch }) => epoch)}], ${producers?.length ?? 0} B`)
     },
-  } satisfies Partial<TieredPartition>)
+  } satisfies Partial<TieredPartition['recovery']>)
   const restarting = restartLog(remote, { segments, offset: 20, sharedEndOffset }, 7)
   await fixture.finished(restarting).catch((error: Error) => steps.push(PROBLEM.exec(error.message)![0]))
   assert.equal(steps.shift(), 'recover')

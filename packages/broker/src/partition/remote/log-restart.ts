@@ -27,7 +27,7 @@ interface Restart {
 /** Resets a leader's log to the end of the manifest, because it lacks committed records. The leader is recovering from now on. */
 export async function restartLog(host: RestartHost, restart: Restart, leaderEpoch: number): Promise<void> {
   const { partition, parts } = host
-  partition.beginRecovery()
+  partition.recovery.begin()
   const last = restart.segments.at(-1)
   const empty = { startOffset: restart.offset, epochs: [], producers: null }
   const history = last === undefined ? empty : await historyAfter(host, restart.segments, last)
@@ -52,7 +52,7 @@ export async function restartLog(host: RestartHost, restart: Restart, leaderEpoc
     },
   )
   parts.probes?.reach('remote.log-restored-from-bucket')
-  await partition.restartAfter(history)
+  await partition.recovery.restartAfter(history)
   host.assertLeads(leaderEpoch)
 }
 

@@ -83,7 +83,9 @@ async function cleanup({ segments = 3, hasTierIds = true, retried, orphans = [],
     .replaceAll(' manifest', '')
 }
 
-const startAt = (logStartOffset: number, lowWatermark = 3) => ({ partition: { logStartOffset, lowWatermark } })
+const startAt = (logStartOffset: number, lowWatermark = 3) => ({
+  partition: { logStartOffset, leaderRole: { producersWaiting: 0, lowWatermark } },
+})
 const UNTIERED = { logStartOffset: 1, rules: { ...RULES, remote: null, deletesRemote: true } }
 const legacy = (from: number) => plainName('segment', { from, by: 1 })
 const page = (by: number) => plainName('chapter', { from: 0, by })
@@ -296,14 +298,14 @@ test('retention frees space even if the object store is too full to write a new 
   Object.assign(remote.partition, { lastStableOffset: 6, highWatermark: 6, logStartOffset: 2 })
   room.bytesMax = (await objects.list('')).reduce((sum, { size }) => sum + size, 0) - 100
   const names = await namesIn(objects)
-  Object.assign(remote.partition, { lowWatermark: 0 })
+  Object.assign(remote.partition, { leaderRole: { lowWatermark: 0 } })
   await assert.rejects(run(), { failure: 'full' })
   const whileNeeded = await namesIn(objects)
   assert.ok(
     names.every((name) => whileNeeded.includes(name)),
     'another replica may be elected, and start with these records',
   )
-  Object.assign(remote.partition, { lowWatermark: 2 })
+  Object.assign(remote.partition, { leaderRole: { lowWatermark: 2 } })
   await assert.rejects(run(), { failure: 'full' })
   assert.deepEqual(
     (await manifestIn(objects)).segments.map(({ startOffset }) => startOffset),
@@ -394,7 +396,7 @@ test('a deletion that waited for free space does not apply its start offset in a
   const objects = new MemoryObjectStore()
   const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 3 })
   await run()
-  Object.assign(remote.partition, { logStartOffset: 2, lowWatermark: 1 })
+  Object.assign(remote.partition, { logStartOffset: 2, leaderRole: { lowWatermark: 1 } })
   const remove = objects.delete.bind(objects)
   const slow = async (keys: readonly string[]) => {
     await remove(keys)

@@ -105,10 +105,10 @@ export class ObjectCleaner {
    * Only segments that no electable replica needs are deleted, which is safe regardless of which leader wrote the manifest last.
    */
   async #freeSpace(): Promise<void> {
-    const { logStartOffset, lowWatermark, rules } = this.#remote.partition
+    const { logStartOffset, leaderRole, rules } = this.#remote.partition
     // No replica needs a folder in which tiering is never enabled again.
     const isAbandoned = rules.remote === null && this.#remote.parts.hasTierIds()
-    const offset = isAbandoned ? Infinity : Math.min(logStartOffset, lowWatermark)
+    const offset = isAbandoned ? Infinity : Math.min(logStartOffset, leaderRole?.lowWatermark ?? -1)
     await this.#delete(namesBelow(this.#remote.foundSegments ?? [], offset))
     await this.#remote.segments()
   }

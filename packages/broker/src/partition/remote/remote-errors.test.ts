@@ -7,7 +7,7 @@ import { RemoteErrors } from './remote-errors.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import type { TieredPartition } from './remote-records.ts'
 
-const PARTITION = { topicName: 't', index: 0, isRecovering: true } as TieredPartition
+const PARTITION = { topicName: 't', index: 0, recovery: { isActive: true } } as TieredPartition
 const SEGMENT = { startOffset: 4, endOffset: 8 } as RemoteSegment
 
 const DAMAGES: [damage: string, report: (errors: RemoteErrors) => Error][] = [

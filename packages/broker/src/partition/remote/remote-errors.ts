@@ -106,7 +106,7 @@ export class RemoteErrors {
     problem: keyof typeof PROBLEMS,
     details: { readonly firstOffset: number } | { readonly error: Error },
   ): StoppedError {
-    const { topicName, index, isRecovering } = this.#partition
+    const { topicName, index, recovery } = this.#partition
     this.#parts.probes?.reach('manifest.stopped')
     const name = nameOf(this.#partition)
     // The remedy would rewrite the manifest of the cluster that owns the bucket.
@@ -117,7 +117,7 @@ export class RemoteErrors {
     const discard = problem === 'conflict' && 'firstOffset' in details ? ` --discard-from ${details.firstOffset}` : ''
     const flags = `--cluster ${this.#parts.clusterId()} --topic ${topicName} --partition ${index}`
     const remedy = `ottla bucket rebuild STORE ${flags}${discard}`
-    const effect = isRecovering ? 'The partition is unavailable' : 'Uploads and deletions have stopped'
+    const effect = recovery.isActive ? 'The partition is unavailable' : 'Uploads and deletions have stopped'
     const message = `The manifest of a partition ${PROBLEMS[problem]}. ${effect} until you run the command in "remedy". Do not run it for a clone that shares its original's bucket`
     this.#report('error', message, { event: 'tiering.stopped', problem, ...details, remedy })
     const cause = 'error' in details ? ` (${details.error.message})` : ''

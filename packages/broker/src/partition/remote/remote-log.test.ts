@@ -31,6 +31,7 @@ interface Given {
   readonly unlisted?: readonly string[]
   readonly localStart?: number
   readonly partition?: Partial<TieredPartition>
+  readonly isRecovering?: boolean
 }
 
 const LISTED = '1-3 by 2 of 1, 3-5 by 4 of 1'
@@ -38,7 +39,7 @@ const FOLLOWER = { isLeader: false, leaderEpoch: 4 }
 const UNTIERED = { rules: { ...RULES, remote: null } }
 
 /** A replica in leader epoch 5, whose log has the offsets 0 to 7 of epoch 1. */
-async function replica({ listed = LISTED, unlisted = [], localStart = 0, ...given }: Given = {}) {
+async function replica({ listed = LISTED, unlisted = [], localStart = 0, isRecovering = false, ...given }: Given = {}) {
   const objects = new MemoryObjectStore()
   if (listed !== null) {
     await (await leader(objects, { leaderEpoch: 4, segments: -1 })).run()
@@ -48,6 +49,7 @@ async function replica({ listed = LISTED, unlisted = [], localStart = 0, ...give
   const { fixture, remote } = await leader(objects, { leaderEpoch: 5, segments: 7, segmentBytes: 1000 })
   remote.partition.log.changes.advanceLogStartOffset(localStart)
   Object.assign(remote.partition, { logStartOffset: 1, knownStartOffset: 1 }, given.partition)
+  if (isRecovering) remote.partition.recovery.begin()
   fixture.time.stall(5000)
   const settled = (promise: Promise<unknown>) =>
     fixture.finished(promise).catch((error) => error.failure ?? error.problem ?? error.constructor.name)
@@ -115,10 +117,10 @@ const TAKEOVERS: [rule: string, Given & { fails?: Parameters<typeof failing>; de
   ['creates none for a topic that is no longer tiered', { listed: null, partition: UNTIERED }, ': known'],
   [
     'ignores a conflict in a topic that is no longer tiered',
-    { listed: '1-5 by 0', partition: { ...UNTIERED, isRecovering: false } },
+    { listed: '1-5 by 0', partition: UNTIERED, isRecovering: false },
     'put: known',
   ],
-  ['commits nothing if it was not recovering', { partition: { isRecovering: false } }, 'put: known'],
+  ['commits nothing if it was not recovering', { isRecovering: false }, 'put: known'],
   ['tries three times', { fails: ['put', ...TIMEOUTS.slice(1)] }, 'put, put, put, commit 1-5, serve: known'],
   ['keeps recovering after the third failure', { fails: ['put', ...TIMEOUTS] }, 'put, put, put, unavailable: found'],
   ['serves in a full store', { fails: ['put', 'full'] }, 'put, commit 1-5, serve, full: found'],
@@ -142,24 +144,21 @@ const TAKEOVERS: [rule: string, Given & { fails?: Parameters<typeof failing>; de
 
 for (const [rule, given, expected] of TAKEOVERS) {
   test(`a recovering leader ${rule}`, async () => {
-    const { objects, remote, settled, fixture } = await replica({
-      ...given,
-      partition: { isRecovering: true, ...given.partition },
-    })
+    const { objects, remote, settled, fixture } = await replica({ isRecovering: true, ...given })
     const fail = failing(...(given.fails ?? ['none']))
     const intercept = (request: string): void => {
       if (request === given.deposedAt) Object.assign(remote.partition, { isLeader: false })
       fail(request)
     }
     const steps = recordRequests(objects, intercept)
-    Object.assign(remote.partition, {
+    Object.assign(remote.partition.recovery, {
       commitUploaded: async ({ startOffset, endOffset }) => {
         await fixture.time.sleep(1)
         steps.push(`commit ${startOffset}-${endOffset}`)
         intercept('commit')
       },
-      endRecovery: () => void steps.push('serve'),
-    } satisfies Partial<TieredPartition>)
+      end: () => void steps.push('serve'),
+    } satisfies Partial<TieredPartition['recovery']>)
     const result = await settled(remote.segments())
     const effects = [...steps.filter((step) => !/^(get|list)/.test(step)), ...(Array.isArray(result) ? [] : [result])]
     const state = remote.isKnown ? 'known' : remote.foundSegments === null ? 'unknown' : 'found'
@@ -224,10 +223,10 @@ test('an update that would remove the last segment is a bug, and is not written'
 })
 
 test('an update of an earlier epoch sends no request, and one that is deposed during its takeover changes nothing', async () => {
-  const { objects, remote, settled } = await replica({ partition: { isRecovering: true } })
+  const { objects, remote, settled } = await replica({ isRecovering: true })
   const requests = recordRequests(objects)
   assert.deepEqual([await settled(remote.update(() => [], 4)), requests], ['RemoteLogError', []])
-  Object.assign(remote.partition, { endRecovery: () => remote.close() })
+  Object.assign(remote.partition.recovery, { end: () => remote.close() })
   assert.equal(await settled(remote.update(() => [], 5)), 'RemoteLogError')
   assert.equal((await manifestIn(objects)).segments.length, 2)
 })
@@ -316,17 +315,17 @@ test("a follower's readers get a copy of the manifest that is as recent as they 
 })
 
 test('an update does not wait for the commit that ends a takeover', async () => {
-  const { fixture, remote, settled } = await replica({ partition: { isRecovering: true } })
-  Object.assign(remote.partition, { commitUploaded: () => fixture.time.sleep(1000) })
+  const { fixture, remote, settled } = await replica({ isRecovering: true })
+  Object.assign(remote.partition.recovery, { commitUploaded: () => fixture.time.sleep(1000) })
   remote.recover()
   await fixture.time.run(500)
   await settled(remote.update((segments) => segments.slice(1), 5))
-  assert.deepEqual([textOf(remote.knownSegments!), remote.partition.isRecovering], ['3-5 by 4', true])
+  assert.deepEqual([textOf(remote.knownSegments!), remote.partition.recovery.isActive], ['3-5 by 4', true])
 })
 
 test('the takeover of a recovering leader adds no page, and the next update does', async () => {
   const listed = '1-2 by 4 of 1, 2-3 by 4 of 1, 3-4 by 4 of 1'
-  const { remote, settled } = await replica({ listed, partition: { isRecovering: true } })
+  const { remote, settled } = await replica({ listed, isRecovering: true })
   await settled(remote.segments())
   const pages = [remote.pageNames.length]
   await settled(remote.update((segments) => [...segments, ...segmentsOf('4-5 by 5 of 1')], 5))
@@ -412,15 +411,15 @@ test('only a leader that has read the manifest reports a gap', async () => {
 const STOPPED = new StoppedError('Stopped', { problem: 'last segment', missingOffsets: 7 })
 const FULL = new ObjectStoreError('No room', 'full')
 
-for (const [who, lastError, partition, expected] of [
+for (const [who, lastError, given, expected] of [
   ['a healthy leader', null, {}, [0, 0, 0, 2]],
   ['a stopped leader', STOPPED, {}, [1, 0, 0, 2]],
   ['a stopped leader that is recovering', STOPPED, { isRecovering: true }, [1, 0, 7, 2]],
   ['a leader with a full store', FULL, {}, [0, 1, 0, 2]],
-  ['a former leader', FULL, FOLLOWER, [0, 0, 0, 0]],
+  ['a former leader', FULL, { partition: FOLLOWER }, [0, 0, 0, 0]],
 ] as const) {
   test(`the statistics of ${who}`, async () => {
-    const { remote } = await replica({ partition })
+    const { remote } = await replica(given)
     Object.assign(remote, { lastError, unlisted: { leaderEpoch: 5, objects: 2, bytes: 20 } })
     const { stopped, waitingForSpace, missingOffsets, quarantinedObjects } = remote.stats
     assert.deepEqual([stopped, waitingForSpace, missingOffsets, quarantinedObjects], expected)
@@ -428,7 +427,7 @@ for (const [who, lastError, partition, expected] of [
 }
 
 test('requests trigger at most one takeover a second in each epoch', async () => {
-  const { objects, fixture, remote } = await replica({ partition: { isRecovering: true } })
+  const { objects, fixture, remote } = await replica({ isRecovering: true })
   const requests = recordRequests(objects, failing('get', ...TIMEOUTS, ...TIMEOUTS))
   const counts: number[] = []
   for (const [elapsedMs, leaderEpoch] of [
@@ -536,7 +535,7 @@ test('a leader with an empty log stays unavailable if the last listed segment is
   await objects.delete((await manifestIn(objects)).segments.map(({ name }) => PREFIX + name))
   const { remote, run } = await leader(objects, { leaderEpoch: 2, segments: -1 })
   await assert.rejects(run(), /offsets 2 to 2 is missing: restore it, or run "ottla bucket rebuild --skip-lost"/)
-  assert.ok(remote.partition.isRecovering)
+  assert.ok(remote.partition.recovery.isActive)
 })
 
 async function contentOf(objects: ObjectStore): Promise<Buffer | null> {
@@ -588,13 +587,14 @@ test('a gap between the tiers is reported to readers and operators, and suspends
   await objects.put(PREFIX + MANIFEST_NAME, bytesSource(older))
   await objects.delete([PREFIX + (await namesIn(objects))[2]])
   const names = await namesIn(objects)
-  Object.assign(remote.partition, { leaderEpoch: 2, isRecovering: true })
+  Object.assign(remote.partition, { leaderEpoch: 2 })
+  remote.partition.recovery.begin()
   for (const days of [0, 4]) {
     await fixture.time.run(days * 86_400_000)
     await assert.rejects(run(), /covers offsets 1 to 2/)
   }
   assert.deepEqual(
-    [await namesIn(objects), remote.stats.missingOffsets, remote.partition.isRecovering],
+    [await namesIn(objects), remote.stats.missingOffsets, remote.partition.recovery.isActive],
     [names, 2, false],
   )
   assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'error' && fields['firstOffset'] === 1))
@@ -638,7 +638,7 @@ for (const leaderEpoch of [0, 1, 3]) {
     const names = await namesIn(objects)
     const { remote, run } = await leader(objects, { leaderEpoch, segments: 2 })
     const needed: number[] = []
-    Object.assign(remote.partition, { needsEpochAbove: (epoch: number) => needed.push(epoch) })
+    Object.assign(remote.partition.epochs, { needAbove: (epoch: number) => needed.push(epoch) })
     await assert.rejects(run(), RemoteLogError)
     assert.deepEqual([needed, await namesIn(objects)], [[leaderEpoch], names])
   })
@@ -656,10 +656,10 @@ for (const fault of ['an object is missing', 'the object names use a legacy form
       await objects.delete([PREFIX + names[3]])
     }
     const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments: 0 })
-    remote.partition.beginRecovery()
+    remote.partition.recovery.begin()
     await assert.rejects(run(), /is missing: run "ottla bucket rebuild/)
     await fixture.time.run(60_000)
-    assert.ok(remote.partition.isRecovering)
+    assert.ok(remote.partition.recovery.isActive)
     assert.ok(
       fixture.logger.lines.some(({ level, fields }) => level === 'error' && fields['event'] === 'tiering.stopped'),
     )
@@ -692,10 +692,10 @@ for (const [request, failure, isRecovering] of [
     await (await leader(objects, { leaderEpoch: 1, segments: 2 })).run()
     t.mock.method(objects, request, () => Promise.reject(new ObjectStoreError('No', failure)))
     const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments: 2 })
-    remote.partition.beginRecovery()
+    remote.partition.recovery.begin()
     await assert.rejects(run(), { failure })
     await fixture.time.run(60_000)
-    assert.equal(remote.partition.isRecovering, isRecovering)
+    assert.equal(remote.partition.recovery.isActive, isRecovering)
   })
 }
 
@@ -706,14 +706,14 @@ test('a recovering leader continues after a segment that the deposed leader list
   await appendOne(deposed)
   await appendOne(deposed)
   const { remote, run } = await leader(objects, { leaderEpoch: 2, segments: 1 })
-  remote.partition.beginRecovery()
+  remote.partition.recovery.begin()
   const put = objects.put.bind(objects)
   const late = async (...parameters: Parameters<typeof put>) => {
     await deposed.run()
     return await put(...parameters)
   }
   t.mock.method(objects, 'put', late, { times: 1 })
-  const restart = t.mock.method(remote.partition, 'restartAfter', async () => {})
+  const restart = t.mock.method(remote.partition.recovery, 'restartAfter', async () => {})
   await run()
   assert.deepEqual(
     restart.mock.calls.map(({ arguments: [history] }) => history!.startOffset),
@@ -727,7 +727,7 @@ for (const request of ['get', 'list'] as const) {
     const earlier = await leader(objects, { leaderEpoch: 1, segments: 6 })
     await earlier.run()
     const { fixture, remote } = await leader(objects, { leaderEpoch: 2, segments: 6 })
-    remote.partition.beginRecovery()
+    remote.partition.recovery.begin()
     const [sent, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const original: (...parameters: never[]) => Promise<unknown> = objects[request].bind(objects)
     const slow = async (...parameters: never[]) => {
@@ -748,7 +748,7 @@ for (const request of ['get', 'list'] as const) {
     })
     Object.assign(remote.partition, { leaderEpoch: 3 })
     await fixture.finished(remote.segments())
-    assert.ok(!remote.partition.isRecovering)
+    assert.ok(!remote.partition.recovery.isActive)
   })
 }
 

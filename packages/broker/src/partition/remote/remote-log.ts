@@ -143,13 +143,13 @@ export class RemoteLog implements RemoteRecords {
   get stats(): RemoteMetrics {
     const { partition, knownSegments, lastError, unlisted, gap } = this
     const isScanned = unlisted.leaderEpoch === partition.leaderEpoch
-    const blocking = partition.isRecovering && lastError instanceof StoppedError ? lastError.missingOffsets : 0
+    const blocking = partition.recovery.isActive && lastError instanceof StoppedError ? lastError.missingOffsets : 0
     return {
       ...this.traffic.counts,
       ...this.#sizes.of(partition, knownSegments),
       quarantinedObjects: isScanned ? unlisted.objects : 0,
       quarantinedBytes: isScanned ? unlisted.bytes : 0,
-      recovering: partition.isRecovering ? 1 : 0,
+      recovering: partition.recovery.isActive ? 1 : 0,
       stopped: partition.isLeader && lastError instanceof StoppedError ? 1 : 0,
       waitingForSpace: partition.isLeader && hasFailed(lastError, 'full') ? 1 : 0,
       missingOffsets: blocking + (gap ? gap.endOffset - gap.firstOffset : 0) + (this.reader.missing?.offsets ?? 0),
@@ -178,9 +178,9 @@ export class RemoteLog implements RemoteRecords {
 
   /** Returns the current segments. A leader first takes over the manifest. Rejects with ObjectStoreError or RemoteLogError. */
   async segments({ ageMsMax = Infinity }: { readonly ageMsMax?: number } = {}): Promise<readonly RemoteSegment[]> {
-    const { leaderEpoch, isLeader, isRecovering } = this.partition
+    const { leaderEpoch, isLeader, recovery } = this.partition
     const state = this.#now
-    if (state?.kind === 'current' && !isRecovering && (isLeader || this.#ageMsOf(state) <= ageMsMax))
+    if (state?.kind === 'current' && !recovery.isActive && (isLeader || this.#ageMsOf(state) <= ageMsMax))
       return state.view.segments
     if (this.#loading?.leaderEpoch !== leaderEpoch) {
       const loading = { leaderEpoch, view: isLeader ? this.#takeOver(leaderEpoch) : this.#follow(leaderEpoch) }
@@ -242,7 +242,11 @@ export class RemoteLog implements RemoteRecords {
       try {
         if (this.gap !== null) throw this.errors.gap(this.gap)
         if (view.version !== null) this.parts.probes?.reach('manifest.takeover')
-        const options = { leaderEpoch, isClaim: this.partition.isRecovering, isLast: attempt === WRITE_ATTEMPTS_MAX }
+        const options = {
+          leaderEpoch,
+          isClaim: this.partition.recovery.isActive,
+          isLast: attempt === WRITE_ATTEMPTS_MAX,
+        }
         if (await this.#write(view, options)) return await this.#resume(view, leaderEpoch)
       } catch (error) {
         if (isRejected(error) || error instanceof GapError) await this.#resume(view, leaderEpoch)
@@ -253,11 +257,11 @@ export class RemoteLog implements RemoteRecords {
 
   async #resume(view: View, leaderEpoch: number): Promise<View> {
     this.assertLeads(leaderEpoch)
-    if (!this.partition.isRecovering) return view
+    if (!this.partition.recovery.isActive) return view
     const startOffset = view.segments[0]?.startOffset ?? view.startOffset
-    await this.partition.commitUploaded({ startOffset, endOffset: manifestEndOffset(view) })
+    await this.partition.recovery.commitUploaded({ startOffset, endOffset: manifestEndOffset(view) })
     this.assertLeads(leaderEpoch)
-    this.partition.endRecovery()
+    this.partition.recovery.end()
     return view
   }
 
@@ -279,7 +283,7 @@ export class RemoteLog implements RemoteRecords {
     })
     if (plan.kind === 'superseded') {
       // The controller bumps the epoch if this broker is still the leader.
-      partition.needsEpochAbove(plan.epoch)
+      partition.epochs.needAbove(plan.epoch)
       throw new RemoteLogError(`Another broker leads "${nameOf(partition)}"`)
     }
     // The manifest of a topic that is no longer tiered is only read in order to delete its segments.

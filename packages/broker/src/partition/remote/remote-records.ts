@@ -29,14 +29,10 @@ export interface TieredPartition {
   readonly isLeader: boolean
   readonly highWatermark: number
   readonly lastStableOffset: number
-  /** Whether this leader may lack committed records, and so serves nobody until it has taken over the manifest. */
-  readonly isRecovering: boolean
   /** The partition's start offset, in either tier. */
   readonly logStartOffset: number
   /** The partition's start offset; null if this broker has lost it, in which case it is recovered from the object store. */
   readonly knownStartOffset: number | null
-  /** On the leader, the offset below which no electable replica has records. −1 while it is unknown. */
-  readonly lowWatermark: number
   readonly rules: {
     readonly remote: RemoteRules | null
     /** `diskless.enable` */
@@ -56,25 +52,33 @@ export interface TieredPartition {
   readonly truncatedRecords: Pick<TruncatedRecords, 'save'>
   readonly reads: { failed(error: Error): void }
   readonly waiters: { wake(): void }
+  /** See `LeadingEpochs.needAbove`. */
+  readonly epochs: { needAbove(epoch: number): void }
+  readonly recovery: TieredRecovery
+  /** Null while another broker leads. */
+  readonly leaderRole: {
+    readonly producersWaiting: number
+    /** The offset below which no electable replica has records. −1 while it is unknown. */
+    readonly lowWatermark: number
+  } | null
   /** See `DeletionGate.permits`. */
   mayDelete(sinceMs: number): Promise<boolean>
-  /**
-   * Called when the object store already contains this leader epoch. If this broker is the leader, the controller bumps the partition's
-   * leader epoch above the given one.
-   */
-  needsEpochAbove(epoch: number): void
-  /** Null while another broker leads. */
-  readonly leaderRole: { readonly producersWaiting: number } | null
+}
+
+/** The steps that a takeover applies to its partition, in their order. ../leader-recovery.ts implements them. */
+export interface TieredRecovery {
+  /** Whether this leader may lack committed records, and so serves nobody until it has taken over the manifest. */
+  readonly isActive: boolean
   /** Called when the manifest shows that this leader lacks committed records. */
-  beginRecovery(): void
-  /** Commits the records that the manifest lists, and durably deletes the earlier ones. Rejects with ProtocolError. */
-  commitUploaded(range: { readonly startOffset: number; readonly endOffset: number }): Promise<void>
-  endRecovery(): void
+  begin(): void
   /**
    * Resets a leader's log to the end of the uploaded records, because the log is older than the object store. No producer may be waiting
    * for an acknowledgement.
    */
   restartAfter(history: History): Promise<void>
+  /** Commits the records that the manifest lists, and durably deletes the earlier ones. Rejects with ProtocolError. */
+  commitUploaded(range: { readonly startOffset: number; readonly endOffset: number }): Promise<void>
+  end(): void
 }
 
 export interface History extends LogHistory {

@@ -138,8 +138,10 @@ export function* failedLogs(
     const failedEpoch = partitions.find(topicId, index)?.epochs.failed ?? NEVER_FAILED
     yield { topicId, index, failedEpoch, ...(partitions.isDamaged(topicId, index) && { isDamaged: true }) }
   }
-  for (const { topicId, index, epochs, isBelowImportedEpoch, awaitsNewEpoch, isOutOfSpace } of partitions.all()) {
-    if (isBelowImportedEpoch) yield { topicId, index, failedEpoch: epochs.copied, isCopied: true }
-    else if (awaitsNewEpoch || isOutOfSpace) yield { topicId, index, failedEpoch: epochs.failed }
+  for (const partition of partitions.all()) {
+    const { topicId, index, epochs } = partition
+    const isOutOfSpace = partition.leaderRole === null && partition.followerRole.isOutOfSpace
+    if (epochs.isBelowCopied) yield { topicId, index, failedEpoch: epochs.copied, isCopied: true }
+    else if (epochs.awaitsBump || isOutOfSpace) yield { topicId, index, failedEpoch: epochs.failed }
   }
 }

@@ -12,7 +12,7 @@ import type { FailedLog } from '../../cluster/commands/partition-commands.ts'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import { isRefused } from '../follower/replica-fetcher.ts'
 import { IsrChanges } from '../leader/isr-changes.ts'
-import type { Partition, PartitionCluster } from '../partition.ts'
+import type { Partition, PartitionPorts } from '../partition.ts'
 import { ReplicationQuota } from '../throttle/replication-quota.ts'
 import { FailedLogReports } from './failed-log-reports.ts'
 import { IsrChangeLog } from './isr-change-log.ts'
@@ -30,7 +30,7 @@ export interface ClusterPorts {
   readonly session: BrokerSession
   /** See `confirmSession`. */
   readonly confirm: () => Promise<boolean>
-  readonly imageFreshness: PartitionCluster['imageFreshness']
+  readonly imageFreshness: PartitionPorts['imageFreshness']
   readonly controller: Pick<ControllerClient, 'alterPartitions' | 'reportFailedLogs'>
   /** Called when the broker's address refuses connections. */
   readonly onRefused: (brokerId: number) => void
@@ -48,11 +48,21 @@ export interface ReplicationOptions extends WithProbes, Omit<ReplicaFetchersOpti
   /** See `FailedLogReportsOptions` for this field and the next. */
   readonly failedLogs: () => Iterable<FailedLog>
   readonly isLost: (topicId: string, index: number) => boolean
-  readonly lowerCheckpoints: (partition: Partition, offset: number) => Promise<void>
-  readonly advanceLogStart: (partition: Partition, offset: number) => Promise<unknown>
-  readonly deletionGate: PartitionCluster['deletionGate']
-  readonly expiredAppends: PartitionCluster['expiredAppends']
 }
+
+/** The part of a partition's ports that involves other brokers. */
+type ReplicationPorts = Pick<
+  PartitionPorts,
+  | 'session'
+  | 'imageFreshness'
+  | 'brokers'
+  | 'propose'
+  | 'lagMaxMs'
+  | 'scheduleRecheck'
+  | 'logStartMoved'
+  | 'epochNeeded'
+  | 'outOfSpace'
+>
 
 /**
  * The delay before a leader rechecks a follower that is about to join the ISR. Such a follower needs one more fetch, which nearly always
@@ -61,8 +71,7 @@ export interface ReplicationOptions extends WithProbes, Omit<ReplicaFetchersOpti
 const RECHECK_MS = 500
 
 export class Replication implements AsyncDisposable {
-  /** The cluster services that each partition depends on. */
-  readonly cluster: PartitionCluster
+  readonly ports: ReplicationPorts
   /** The quotas for throttled replicas. */
   readonly quotas = { leader: new ReplicationQuota(), follower: new ReplicationQuota() }
   /** Notifies the controller of logs that have failed, could not be opened, or need a higher leader epoch. */
@@ -90,18 +99,13 @@ export class Replication implements AsyncDisposable {
     const address = (id: number) => addressOf(id, image(), options.config())
     this.#deadFollowerWatch = new DeadFollowerWatch({ ...options, ...cluster, address })
     const isrChanges = new IsrChanges({ ...options, ...cluster })
-    this.cluster = {
-      probes: options.probes,
+    this.ports = {
       session: cluster.session,
       imageFreshness: cluster.imageFreshness,
       brokers: { eligibleEpoch: (id) => (isEligible(image(), id) ? image().brokers.get(id)!.epoch : null) },
       propose: (proposed) => isrChanges.propose(proposed),
       lagMaxMs: () => options.config().int('replica.lag.time.max.ms'),
       scheduleRecheck: (recheck) => this.#scheduleRecheck(recheck),
-      lowerCheckpoints: options.lowerCheckpoints,
-      advanceLogStart: async (partition, offset) => void (await options.advanceLogStart(partition, offset)),
-      deletionGate: options.deletionGate,
-      expiredAppends: options.expiredAppends,
       logStartMoved: (partition) => this.#fetchers.changed(partition),
       epochNeeded: () => this.failedLogReports.logFailed(),
       outOfSpace: () => this.failedLogReports.logFailed(),
@@ -113,7 +117,7 @@ export class Replication implements AsyncDisposable {
     // Once the log is reopened, a new `Partition` replaces this one and follows the leader.
     if (partition.isOffline || this.#isOver) return this.remove(partition)
     this.#fetchers.update(partition)
-    if (partition.isBelowImportedEpoch) this.failedLogReports.logFailed()
+    if (partition.epochs.isBelowCopied) this.failedLogReports.logFailed()
     if (partition.image.replicas.length === 1) return
     this.#deadFollowerWatch.start()
     if (this.#lagTimer === null) this.#watchFollowers()

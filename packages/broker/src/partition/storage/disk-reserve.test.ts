@@ -201,6 +201,6 @@ for (const [topicName, produced, replicated] of [
     })
     const fetched = partition.followerRole.appendFetched([batchOf()], { highWatermark: 0, logStartOffset: 0 })
     await parts.finished(Promise.allSettled([fetched]))
-    assert.deepEqual([partition.logEndOffset, partition.isOutOfSpace], [replicated, replicated === 0])
+    assert.deepEqual([partition.logEndOffset, partition.followerRole.isOutOfSpace], [replicated, replicated === 0])
   })
 }

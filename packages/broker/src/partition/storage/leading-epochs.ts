@@ -8,13 +8,30 @@ import type { LeaderEpochs } from '@ottla/storage'
 
 export const NEVER_FAILED = -1
 
+export interface EpochPorts {
+  readonly brokerId: number
+  /** Called when the controller must bump the leader epoch of a partition that this broker leads. */
+  readonly epochNeeded: () => void
+}
+
+interface LeadingEpochsOptions {
+  readonly ports: EpochPorts
+  readonly ofLog: LeaderEpochs
+  /** The leader epoch in which the log failed before it was reopened, or in which the broker stopped. */
+  readonly failed: number
+}
+
 export class LeadingEpochs {
+  readonly #partition: { readonly image: PartitionImage }
+  readonly #ports: EpochPorts
+  readonly #leadsAfter: number
   #failed: number
   #copied: number
-  readonly #leadsAfter: number
 
-  /** `failed` is the leader epoch in which the log failed before it was reopened, or in which the broker stopped. */
-  constructor(image: PartitionImage, { ofLog, failed }: { readonly ofLog: LeaderEpochs; readonly failed: number }) {
+  constructor(partition: { readonly image: PartitionImage }, { ports, ofLog, failed }: LeadingEpochsOptions) {
+    const { image } = partition
+    this.#partition = partition
+    this.#ports = ports
     this.#failed = failed
     this.#copied = copiedEpochOf(image, ofLog)
     this.#leadsAfter = image.replicas.length === 1 ? failed : Math.max(failed, this.#copied)
@@ -34,21 +51,32 @@ export class LeadingEpochs {
   }
 
   /**
-   * Whether the replica must wait for a later leader epoch before it leads. This is the case if the log was reopened during this epoch,
-   * after a failure or a broker restart, because it may have lost unsynced records that followers have. It is also the case for a log that
-   * was imported from another cluster. A sole replica never waits.
+   * Whether this broker is the assigned leader, but must wait for a later leader epoch before it leads. This is the case if the log was
+   * reopened during this epoch, after a failure or a broker restart, because it may have lost unsynced records that followers have. It is
+   * also the case for a log that was imported from another cluster. A sole replica never waits.
    */
-  mustWait({ leaderEpoch, replicas }: PartitionImage): boolean {
-    return replicas.length > 1 && leaderEpoch <= this.#leadsAfter
+  get awaitsBump(): boolean {
+    const { leader, leaderEpoch, replicas } = this.#partition.image
+    return leader === this.#ports.brokerId && replicas.length > 1 && leaderEpoch <= this.#leadsAfter
   }
 
-  logFailed(image: PartitionImage): void {
-    this.#failed = failedEpochOf(image)
+  /** Whether this broker is the assigned leader, but its leader epoch does not exceed `copied` yet. */
+  get isBelowCopied(): boolean {
+    const { leader, leaderEpoch } = this.#partition.image
+    return leader === this.#ports.brokerId && leaderEpoch <= this.#copied
   }
 
-  /** Called before a batch from another cluster is appended, with that batch's leader epoch. */
-  willCopy(epoch: number): void {
+  logFailed(): void {
+    this.#failed = failedEpochOf(this.#partition.image)
+  }
+
+  /**
+   * Called when the object store or a batch to be copied has this leader epoch, either from another cluster or from before a metadata
+   * restore. If this broker is the leader, the controller bumps the partition's leader epoch above it.
+   */
+  needAbove(epoch: number): void {
     this.#copied = Math.max(this.#copied, epoch)
+    if (this.isBelowCopied) this.#ports.epochNeeded()
   }
 }
 

@@ -5,7 +5,12 @@
 import { Counter } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
-import type { ExpiredBatch } from '../leader/leader-appends.ts'
+
+interface ExpiredBatch {
+  readonly records: number
+  /** The age of the newest record. */
+  readonly ageMs: number
+}
 
 /** A topic that still receives such records is reported again after this time, when its task failure expires. */
 const REPEAT_MS = 3_600_000
