@@ -3,10 +3,13 @@
  * owns the promises that wait for a write or an fsync.
  *
  * Order of durability: a sync round persists the directory entries, the leader epochs, the sealed segments with their indexes,
- * and the active segment (`UnsyncedFiles`). Only then does `syncedOffset` advance. At most one round runs at a time, and callers that
+ * and the active segment (unsynced-files.ts). Only then does `syncedOffset` advance. At most one round runs at a time, and callers that
  * request a sync meanwhile share the next round. A round with only a few new batches makes them durable in the log directory's journal
  * instead (journaled-rounds.ts). `flushedOffset` is the offset up to which the segment files are durable. The journal's checkpoint advances
  * that offset through `flush`, concurrently with the rounds.
+ *
+ * `LogWriter` owns the offsets and the order of the steps. The classes below it hold the state of one job each: `PendingWrites`,
+ * `SyncRounds` and `FlushPolicy`.
  *
  * After a failed write or fsync the content of the file is unknown, because the kernel may have dropped the pages. So the writer does not
  * retry. All promises reject, and the log is offline until recovery reopens it.
@@ -14,9 +17,8 @@
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
 import type { Timer, Timers } from '@ottla/base/time'
-import { noteFailedSync, syncOrNote } from './files/failed-sync-file.ts'
+import { noteFailedSync } from './files/failed-sync-file.ts'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
-import { PARTITION_METADATA_NAME } from './files/partition-metadata.ts'
 import type { JournaledLog } from './journal/journal.ts'
 import type { GroupBuffer } from './journal/journal-format.ts'
 import type { JournaledRounds, RoundEnd } from './journaled-rounds.ts'
@@ -25,6 +27,7 @@ import type { LogState } from './log-state.ts'
 import type { Segment } from './segment/segment.ts'
 import type { LogSettings } from './settings.ts'
 import type { TailChunk } from './tail/tail-budget.ts'
+import { UnsyncedFiles } from './unsynced-files.ts'
 
 /**
  * If more than this many bytes are appended in one event loop iteration, the writer writes them without waiting for the iteration to end.
@@ -77,29 +80,18 @@ export class LogWriter implements JournaledLog {
   readonly unsynced: Pick<UnsyncedFiles, 'ownerChanged' | 'namesChanged' | 'requireLeaderEpochs'>
   readonly #options: LogWriterOptions
   readonly #state: LogState
+  readonly #pending = new PendingWrites()
+  readonly #rounds = new SyncRounds()
+  readonly #flushPolicy: FlushPolicy
+  readonly #unsynced: UnsyncedFiles
   #settings: LogSettings
-  #pending = NO_RANGES
-  #pendingBytes = 0
-  #isTurnScheduled = false
-  #isReportDue = false
+  // Invariant: flushed ≤ synced ≤ written ≤ log end offset.
   #writtenOffset: number
   #syncedOffset: number
   #flushedOffset: number
-  /** `flush.messages` requires an fsync up to this offset. */
-  #requiredSyncOffset = 0
-  /** Whether the next round must fsync the segment files directly instead of using the journal. */
-  #isOwnSyncDue = false
-  #written: Deferred<void> | null = null
-  #isRoundDue = false
-  /** Null if no caller is waiting for the next round. A leader does not wait, because it observes the log and is notified of each sync. */
-  #nextRound: Deferred<void> | null = null
-  readonly #unsynced: UnsyncedFiles
-  /** See `afterNextRound`. */
-  #afterRound: (() => void)[] | null = null
-  #round: Round | null = null
-  /** Resolves at the end of the current round. Null if no caller of `idle` is waiting. */
-  #roundOver: Deferred<void> | null = null
-  #flushTimer: Timer | null = null
+  /** Whether `#endTurn` is scheduled, and whether it must then notify the observer of the write. */
+  #isTurnScheduled = false
+  #isReportDue = false
   /** The in-flight fsync that `flush` has started, if any. */
   #flushing: Promise<void> | null = null
   /** Whether the owner is removing the log's directory, so that no batch has to become durable. */
@@ -113,6 +105,7 @@ export class LogWriter implements JournaledLog {
     this.#options = options
     this.#state = options.state
     this.#settings = options.settings
+    this.#flushPolicy = new FlushPolicy(this, options.timers)
     this.#unsynced = new UnsyncedFiles(options)
     this.unsynced = this.#unsynced
     this.#writtenOffset = options.state.logEndOffset
@@ -140,7 +133,7 @@ export class LogWriter implements JournaledLog {
     return this.#isSyncRequired ? this.#syncedOffset : this.#writtenOffset
   }
   get #isSyncRequired(): boolean {
-    return this.#syncedOffset < this.#requiredSyncOffset
+    return this.#syncedOffset < this.#flushPolicy.requiredOffset
   }
 
   get isFlushed(): boolean {
@@ -160,27 +153,17 @@ export class LogWriter implements JournaledLog {
 
   /** Queues the bytes that were just appended to a tail chunk for the next write. */
   appended(segment: Segment, chunk: TailChunk, from: number): void {
-    const last = this.#pending.at(-1)
-    if (last !== undefined && last.chunk === chunk && last.segment === segment) {
-      assert(last.to === from, 'Consecutive ranges of a chunk must be contiguous')
-      last.to = chunk.usedBytes
-    } else {
-      const range = { segment, chunk, from, to: chunk.usedBytes }
-      // Avoid `push`, which would allocate space for 17 elements although most writes have only one range.
-      this.#pending = last === undefined ? [range] : [...this.#pending, range]
-    }
-    this.#pendingBytes += chunk.usedBytes - from
+    this.#pending.add(segment, chunk, from)
     this.journaling?.appended(segment, chunk.buffer, { from, to: chunk.usedBytes })
     this.#scheduleTurn()
-    if (this.#pendingBytes > UNWRITTEN_BYTES_MAX) this.writeNow()
+    if (this.#pending.bytes > UNWRITTEN_BYTES_MAX) this.writeNow()
   }
 
   /** See `Log.whenWritten`. */
   whenWritten(): Promise<void> {
     if (this.#state.failure !== null) return quietRejection(this.#state.failure)
-    if (this.#pending.length === 0) return this.#isSyncRequired ? this.whenSynced() : DONE
-    this.#written ??= quietDeferred()
-    return this.#written.promise
+    if (!this.#pending.isEmpty) return this.#pending.whenWritten()
+    return this.#isSyncRequired ? this.whenSynced() : DONE
   }
 
   /** See `Log.reportWrite`. */
@@ -193,16 +176,16 @@ export class LogWriter implements JournaledLog {
   whenSynced(): Promise<void> {
     if (this.#state.failure !== null) return quietRejection(this.#state.failure)
     this.startSync()
-    return this.#isRoundDue ? this.#whenNextRoundEnds() : DONE
+    return this.#rounds.isDue ? this.#rounds.whenNextEnds() : DONE
   }
 
   /** See `Log.startSync`. */
   startSync(): void {
-    if (this.#state.failure === null && !this.#isRoundDue && !this.#isSynced) this.#requestRound()
+    if (this.#state.failure === null && !this.#rounds.isDue && !this.#isSynced) this.#requestRound()
   }
 
   get #isSynced(): boolean {
-    if (this.#syncedOffset < this.#state.logEndOffset || this.#round !== null) return false
+    if (this.#syncedOffset < this.#state.logEndOffset || this.#rounds.current !== null) return false
     // The batches that are not yet fsynced in the segments are durable in the journal.
     return this.#unsynced.isEmpty || this.#unsynced.areOnlySegments
   }
@@ -210,20 +193,15 @@ export class LogWriter implements JournaledLog {
   /** Like `whenSynced`, but all batches are then durable in the segment files, not only in the journal. */
   whenFlushed(): Promise<void> {
     if (this.#state.failure !== null) return quietRejection(this.#state.failure)
-    if (this.#isSynced && this.#unsynced.isEmpty && !this.#isRoundDue) return DONE
-    this.#isOwnSyncDue = true
+    if (this.#isSynced && this.#unsynced.isEmpty && !this.#rounds.isDue) return DONE
+    this.#rounds.isOwnDue = true
     this.#requestRound()
-    return this.#whenNextRoundEnds()
+    return this.#rounds.whenNextEnds()
   }
 
   #requestRound(): void {
-    this.#isRoundDue = true
+    this.#rounds.isDue = true
     this.#scheduleTurn()
-  }
-
-  #whenNextRoundEnds(): Promise<void> {
-    this.#nextRound ??= quietDeferred()
-    return this.#nextRound.promise
   }
 
   /**
@@ -254,24 +232,22 @@ export class LogWriter implements JournaledLog {
 
   /** Calls `run` once the batches that are written now are durable in the segment files. Does not start a round. */
   afterNextRound(run: () => void): void {
-    this.#afterRound = [...(this.#afterRound ?? []), run]
+    this.#rounds.addCallback(run)
   }
 
   /** Writes all batches that are waiting for the end of the event loop iteration. Does not throw: an error is stored in `failure`. */
   writeNow(): void {
-    if (this.#state.failure !== null || this.#pending.length === 0) return
+    if (this.#state.failure !== null || this.#pending.isEmpty) return
     try {
-      for (const range of this.#pending) this.#write(range)
+      for (const range of this.#pending.ranges) this.#write(range)
     } catch (error) {
       this.fail('write', error)
       return
     }
-    this.#pending = NO_RANGES
-    this.#pendingBytes = 0
+    const waiting = this.#pending.clear()
     this.#writtenOffset = this.#state.logEndOffset
-    this.#flushIfDue()
-    this.#written?.resolve(this.#isSyncRequired ? this.whenSynced() : undefined)
-    this.#written = null
+    this.#flushPolicy.written(this.#settings)
+    waiting?.resolve(this.#isSyncRequired ? this.whenSynced() : undefined)
   }
 
   /** Takes the log offline. */
@@ -281,34 +257,30 @@ export class LogWriter implements JournaledLog {
     const failure = new LogOfflineError(`Cannot ${operation} "${directory}": the log is offline`, { cause })
     this.#state.failure = failure
     noteFailedSync(disk, directory, this.#flushedOffset)
-    this.#flushTimer?.cancel()
-    this.#written?.reject(failure)
-    this.#nextRound?.reject(failure)
-    this.#written = null
-    this.#nextRound = null
-    this.#isRoundDue = false
+    this.#flushPolicy.cancelTimer()
+    this.#pending.reject(failure)
+    this.#rounds.takeNext()?.reject(failure)
     this.#state.observer?.failed(failure)
   }
 
   /** Called after a truncation, when all remaining batches are durable. */
   truncated(): void {
-    assert(this.#pending.length === 0 && this.#round === null, 'No write or fsync may be in flight after a truncation')
+    assert(
+      this.#pending.isEmpty && this.#rounds.current === null,
+      'No write or fsync may be in flight after a truncation',
+    )
     this.#writtenOffset = this.#state.logEndOffset
     this.#syncedOffset = this.#state.logEndOffset
     this.#flushedOffset = this.#state.logEndOffset
-    this.#requiredSyncOffset = 0
+    this.#flushPolicy.truncated()
     this.journaling?.truncated()
   }
 
   /** Resolves when no sync round is running, even after a failure. */
   async idle(): Promise<void> {
-    while (this.#round !== null || this.#flushing !== null) await (this.#flushing ?? this.#whenRoundOver())
-    this.#cancelFlushTimer()
-  }
-
-  #whenRoundOver(): Promise<void> {
-    this.#roundOver ??= deferred()
-    return this.#roundOver.promise
+    while (this.#rounds.current !== null || this.#flushing !== null)
+      await (this.#flushing ?? this.#rounds.whenCurrentEnds())
+    this.#flushPolicy.cancelTimer()
   }
 
   /**
@@ -317,7 +289,7 @@ export class LogWriter implements JournaledLog {
    */
   async flush(): Promise<void> {
     const offset = this.#syncedOffset
-    while (this.#round?.isOwn && this.#flushedOffset < offset) await this.#whenRoundOver()
+    while (this.#rounds.current?.isOwn && this.#flushedOffset < offset) await this.#rounds.whenCurrentEnds()
     if (this.#flushedOffset >= offset || this.isFlushed || this.isOffline) return
     this.#flushing ??= this.#flush(this.#syncedOffset).then(() => {
       this.#flushing = null
@@ -338,11 +310,9 @@ export class LogWriter implements JournaledLog {
   /** Stops writes and fsyncs, and rejects pending promises. Resolves when the writer no longer uses any file. */
   async close(): Promise<void> {
     this.#state.failure ??= new LogOfflineError(`Cannot use "${this.#options.directory}": the log is closed`)
-    this.#written?.reject(this.#state.failure)
-    this.#nextRound?.reject(this.#state.failure)
-    this.#isRoundDue = false
-    this.#pending = NO_RANGES
-    this.#pendingBytes = 0
+    this.#pending.reject(this.#state.failure)
+    this.#rounds.takeNext()?.reject(this.#state.failure)
+    this.#pending.clear()
     await this.idle()
     for (const { synced } of this.#unsynced.take()) synced()
   }
@@ -351,8 +321,7 @@ export class LogWriter implements JournaledLog {
     assert(this.#flushedOffset <= this.#syncedOffset, 'The flushed offset must not exceed the synced offset')
     assert(this.#syncedOffset <= this.#writtenOffset, 'The synced offset must not exceed the written offset')
     assert(this.#writtenOffset <= this.#state.logEndOffset, 'The written offset must not exceed the log end offset')
-    const pendingBytes = this.#pending.reduce((sum, { from, to }) => sum + to - from, 0)
-    assert(pendingBytes === this.#pendingBytes, 'The pending byte count must match the pending ranges')
+    this.#pending.verify()
   }
 
   #scheduleTurn(): void {
@@ -374,19 +343,6 @@ export class LogWriter implements JournaledLog {
     segment.write(chunk.buffer.subarray(from, to))
     chunk.writtenBytes = to
     if (!segment.unsynced) this.#unsynced.addSegment(segment)
-  }
-
-  /** Applies `flush.messages` and `flush.ms`. */
-  #flushIfDue(): void {
-    if (this.#writtenOffset - this.#syncedOffset >= this.#settings.flushMessages) {
-      this.#requiredSyncOffset = this.#writtenOffset
-      this.startSync()
-    } else if (this.#flushTimer === null && this.#settings.flushMs <= FLUSH_MS_MAX) {
-      this.#flushTimer = this.#options.timers.after(this.#settings.flushMs, () => {
-        this.#flushTimer = null
-        this.startSync()
-      })
-    }
   }
 
   #startRound(): void {
@@ -411,7 +367,7 @@ export class LogWriter implements JournaledLog {
   }
 
   groupEnded(isDurable: boolean): void {
-    const round = this.#round!
+    const round = this.#rounds.current!
     if (isDurable) return this.#endRound(round)
     this.journaling!.journal.fallbacks.error.add()
     void this.#syncFiles(round)
@@ -419,23 +375,22 @@ export class LogWriter implements JournaledLog {
 
   /** Whether a sync round can start. Writes any pending appends first, because the event loop iteration may not have ended yet. */
   #mayBeginRound(): boolean {
-    if (this.#round !== null || !this.#isRoundDue) return false
+    if (this.#rounds.current !== null || !this.#rounds.isDue) return false
     this.writeNow()
     return !this.isOffline
   }
 
   #fitsJournal(): boolean {
-    if (this.journaling === null || this.#isOwnSyncDue || this.#settings.writeCaching) return false
+    if (this.journaling === null || this.#rounds.isOwnDue || this.#settings.writeCaching) return false
     return this.journaling.takes(this.#unsynced.onlySegment)
   }
 
   #beginRound(): Round {
-    const waiting = this.#nextRound
-    this.#nextRound = null
-    this.#isRoundDue = false
+    const waiting = this.#rounds.takeNext()
     const end = this.journaling?.end() ?? null
-    this.#round = { waiting, mark: this.#beginMark(), offset: this.#writtenOffset, end, isOwn: false }
-    return this.#round
+    const round = { waiting, mark: this.#beginMark(), offset: this.#writtenOffset, end, isOwn: false }
+    this.#rounds.begin(round)
+    return round
   }
 
   #beginMark(): (() => void) | null {
@@ -457,11 +412,10 @@ export class LogWriter implements JournaledLog {
     if (this.isOffline) return this.#endRound(round)
     round.offset = this.#writtenOffset
     round.end = this.journaling?.end() ?? null
-    if (!this.#isRoundDue) this.#isOwnSyncDue = false
+    if (!this.#rounds.isDue) this.#rounds.isOwnDue = false
     if (!this.#settings.writeCaching && this.journaling?.beginIncarnation()) this.#unsynced.namesChanged()
     const files = this.#unsynced.take()
-    const after = this.#afterRound ?? []
-    this.#afterRound = null
+    const after = this.#rounds.takeCallbacks()
     try {
       await this.#unsynced.sync(files, this.#flushedOffset)
       if (this.#state.failure === null) for (const run of [round.mark, ...after]) run?.()
@@ -474,9 +428,7 @@ export class LogWriter implements JournaledLog {
   }
 
   #endRound({ waiting, offset, end }: Round): void {
-    this.#round = null
-    this.#roundOver?.resolve()
-    this.#roundOver = null
+    this.#rounds.end()
     if (this.#state.failure !== null) {
       waiting?.reject(this.#state.failure)
       return
@@ -488,15 +440,164 @@ export class LogWriter implements JournaledLog {
       'The synced offset must lie between the flushed and the written offset',
     )
     this.#syncedOffset = offset
-    if (offset === this.#writtenOffset) this.#cancelFlushTimer()
+    if (offset === this.#writtenOffset) this.#flushPolicy.cancelTimer()
     waiting?.resolve()
     this.#state.observer?.synced(offset)
     this.#startRound()
   }
+}
 
-  #cancelFlushTimer(): void {
-    this.#flushTimer?.cancel()
-    this.#flushTimer = null
+/** The batches that are in the tail but not in the file yet, and the callers that wait for their write. */
+class PendingWrites {
+  #ranges = NO_RANGES
+  #bytes = 0
+  /** Null if no caller is waiting. */
+  #waiting: Deferred<void> | null = null
+
+  get ranges(): readonly PendingRange[] {
+    return this.#ranges
+  }
+  get bytes(): number {
+    return this.#bytes
+  }
+  get isEmpty(): boolean {
+    return this.#ranges.length === 0
+  }
+
+  /** Adds the bytes of the chunk from `from` to its current end. */
+  add(segment: Segment, chunk: TailChunk, from: number): void {
+    const last = this.#ranges.at(-1)
+    if (last !== undefined && last.chunk === chunk && last.segment === segment) {
+      assert(last.to === from, 'Consecutive ranges of a chunk must be contiguous')
+      last.to = chunk.usedBytes
+    } else {
+      const range = { segment, chunk, from, to: chunk.usedBytes }
+      // Avoid `push`, which would allocate space for 17 elements although most writes have only one range.
+      this.#ranges = last === undefined ? [range] : [...this.#ranges, range]
+    }
+    this.#bytes += chunk.usedBytes - from
+  }
+
+  whenWritten(): Promise<void> {
+    this.#waiting ??= quietDeferred()
+    return this.#waiting.promise
+  }
+
+  /** Forgets the ranges. Returns the promise of `whenWritten` for the caller to resolve, or null if nobody waits. */
+  clear(): Deferred<void> | null {
+    const waiting = this.#waiting
+    this.#ranges = NO_RANGES
+    this.#bytes = 0
+    this.#waiting = null
+    return waiting
+  }
+
+  reject(error: LogOfflineError): void {
+    this.#waiting?.reject(error)
+  }
+
+  verify(): void {
+    const bytes = this.#ranges.reduce((sum, { from, to }) => sum + to - from, 0)
+    assert(bytes === this.#bytes, 'The pending byte count must match the pending ranges')
+  }
+}
+
+/** The sync round in progress, the demand for the next one, and the callers that wait for either. */
+class SyncRounds {
+  /** Whether another round was requested. */
+  isDue = false
+  /** Whether the next round must fsync the segment files directly instead of using the journal. */
+  isOwnDue = false
+  #current: Round | null = null
+  /** Null if no caller is waiting for the end of the current round. */
+  #currentEnded: Deferred<void> | null = null
+  /** Null if no caller is waiting for the next round. A leader does not wait, because it observes the log and is notified of each sync. */
+  #nextEnded: Deferred<void> | null = null
+  /** See `LogWriter.afterNextRound`. */
+  #callbacks: (() => void)[] | null = null
+
+  get current(): Round | null {
+    return this.#current
+  }
+
+  /** Resolves even if the round fails. */
+  whenCurrentEnds(): Promise<void> {
+    this.#currentEnded ??= deferred()
+    return this.#currentEnded.promise
+  }
+
+  whenNextEnds(): Promise<void> {
+    this.#nextEnded ??= quietDeferred()
+    return this.#nextEnded.promise
+  }
+
+  /** Clears the demand. Returns the promise of `whenNextEnds` for the caller to settle, or null if nobody waits. */
+  takeNext(): Deferred<void> | null {
+    const waiting = this.#nextEnded
+    this.#nextEnded = null
+    this.isDue = false
+    return waiting
+  }
+
+  begin(round: Round): void {
+    this.#current = round
+  }
+
+  end(): void {
+    this.#current = null
+    this.#currentEnded?.resolve()
+    this.#currentEnded = null
+  }
+
+  addCallback(run: () => void): void {
+    this.#callbacks = [...(this.#callbacks ?? []), run]
+  }
+
+  takeCallbacks(): (() => void)[] {
+    const callbacks = this.#callbacks ?? []
+    this.#callbacks = null
+    return callbacks
+  }
+}
+
+/** Applies `flush.messages` and `flush.ms`: starts a sync once enough records are written, or they have waited long enough. */
+class FlushPolicy {
+  readonly #writer: LogWriter
+  readonly #timers: Timers
+  #requiredOffset = 0
+  #timer: Timer | null = null
+
+  constructor(writer: LogWriter, timers: Timers) {
+    this.#writer = writer
+    this.#timers = timers
+  }
+
+  /** `flush.messages` requires an fsync up to this offset. */
+  get requiredOffset(): number {
+    return this.#requiredOffset
+  }
+
+  /** Called after each write. */
+  written({ flushMessages, flushMs }: LogSettings): void {
+    const { writtenOffset, syncedOffset } = this.#writer
+    if (writtenOffset - syncedOffset >= flushMessages) {
+      this.#requiredOffset = writtenOffset
+      this.#writer.startSync()
+    } else if (this.#timer === null && flushMs <= FLUSH_MS_MAX) {
+      this.#timer = this.#timers.after(flushMs, () => {
+        this.#timer = null
+        this.#writer.startSync()
+      })
+    }
+  }
+
+  truncated(): void {
+    this.#requiredOffset = 0
+  }
+
+  cancelTimer(): void {
+    this.#timer?.cancel()
+    this.#timer = null
   }
 }
 
@@ -511,178 +612,4 @@ function quietDeferred(): Deferred<void> {
   const result = deferred<void>()
   result.promise.catch(() => {})
   return result
-}
-
-/** A file to fsync in the next sync round, and a callback that runs after that round, even if it failed. */
-interface UnsyncedFile {
-  readonly file: DiskFile
-  readonly synced: () => void
-}
-
-interface UnsyncedFilesOptions {
-  readonly disk: Disk
-  readonly directory: string
-  readonly syncs: SyncQueue
-  readonly leaderEpochs: LeaderEpochs
-}
-
-/**
- * Tracks what the next sync round makes durable: the segments that were written to, sealed segments with their indexes, snapshots, the
- * leader epochs, and the log's directory entries. `LogWriter` decides when a round starts, and which offsets the round advances.
- */
-class UnsyncedFiles {
-  readonly #options: UnsyncedFilesOptions
-  #files: UnsyncedFile[] = []
-  /** The segments written to since the last round started. */
-  #segments: Segment[] = []
-  #areNamesChanged = false
-  #isOwnerChanged = false
-  #areEpochsRequired = false
-
-  constructor(options: UnsyncedFilesOptions) {
-    this.#options = options
-  }
-
-  get isEmpty(): boolean {
-    return this.#files.length === 0 && this.#segments.length === 0 && !this.#areNamesChanged
-  }
-
-  /** Whether segment data is all that needs an fsync. */
-  get areOnlySegments(): boolean {
-    return this.#files.length === 0 && !this.#areNamesChanged && this.#areEpochsSynced
-  }
-
-  /**
-   * Whether the checkpoint file has all epochs that recovery needs. Recovery reads the epochs that begin in the active segment from that
-   * segment's batches.
-   */
-  get #areEpochsSynced(): boolean {
-    const { leaderEpochs } = this.#options
-    if (!leaderEpochs.isDirty) return true
-    const newest = this.#segments.at(-1)
-    return newest !== undefined && leaderEpochs.isSavedBelow(newest.baseOffset)
-  }
-
-  /** Returns the segment if it is the only thing that needs an fsync, and null otherwise. */
-  get onlySegment(): Segment | null {
-    return this.#segments.length === 1 && this.areOnlySegments ? this.#segments[0]! : null
-  }
-
-  add(file: UnsyncedFile): void {
-    this.#files.push(file)
-  }
-
-  addSegment(segment: Segment): void {
-    assert(!segment.unsynced, 'A segment must be added to a sync round only once')
-    segment.unsynced = true
-    this.#segments.push(segment)
-  }
-
-  /** Records that the directory's entries have changed. */
-  namesChanged(): void {
-    this.#areNamesChanged = true
-  }
-
-  /** Records that the directory or its `partition.metadata` may be newly created, and so not durable yet. */
-  ownerChanged(): void {
-    this.#isOwnerChanged = true
-    this.#areNamesChanged = true
-  }
-
-  /** Makes the next round checkpoint the leader epochs, because recovery will no longer scan the batches appended so far. */
-  requireLeaderEpochs(): void {
-    this.#areEpochsRequired = true
-    this.#areNamesChanged = true
-  }
-
-  /**
-   * Removes and returns the files for the round that is starting. The caller passes them to `sync`, and then calls each file's `synced`
-   * callback.
-   */
-  take(): UnsyncedFile[] {
-    const files = this.#files
-    this.#files = []
-    return files
-  }
-
-  /**
-   * Fsyncs the files from `take`, the segments and the changed directory entries. Adds the files that it opens to `files`. All batches
-   * below `offset` are already durable.
-   */
-  sync(files: UnsyncedFile[], offset: number): Promise<void> {
-    this.#pinSegments(files)
-    this.#openOwner(files)
-    const areNamesDue = this.#areNamesChanged || this.#options.leaderEpochs.isDirty
-    return allEnded([...(areNamesDue ? [this.#syncNames()] : []), this.#syncFiles(files, offset)])
-  }
-
-  /**
-   * Keeps the segments open until the round has fsynced them. A segment may have been closed since it was written to, so it is reopened: an
-   * fsync covers all bytes of the file, and reports an earlier write-back error.
-   */
-  #pinSegments(files: UnsyncedFile[]): void {
-    const segments = this.#segments
-    this.#segments = []
-    for (const segment of segments) segment.unsynced = false
-    for (const segment of segments) if (!segment.isRetired) files.push(pinned(segment))
-  }
-
-  /** Makes one segment durable outside a sync round. The next round fsyncs the segment again. See `sync` for `offset`. */
-  async syncSegment(segment: Segment, offset: number): Promise<void> {
-    const { file, synced } = pinned(segment)
-    await syncOrNote(file, { ...this.#options, offset }).finally(synced)
-  }
-
-  #openOwner(files: UnsyncedFile[]): void {
-    if (!this.#isOwnerChanged) return
-    this.#isOwnerChanged = false
-    const { disk, directory } = this.#options
-    const path = `${directory}/${PARTITION_METADATA_NAME}`
-    if (!disk.exists(path)) return
-    const file = disk.open(path)
-    files.push({ file, synced: () => file.close() })
-  }
-
-  async #syncNames(): Promise<void> {
-    const { syncs, directory } = this.#options
-    const areChanged = this.#areNamesChanged
-    this.#areNamesChanged = false
-    const isRenamed = await this.#saveEpochs()
-    if (areChanged || isRenamed) await syncs.syncNames(directory)
-  }
-
-  /**
-   * Like `LeaderEpochs.save`. Recovery rebuilds the newest epochs from the batches, so a full disk only postpones their checkpoint to a
-   * later round. Otherwise a round started by retention would take a new leader's intact log offline.
-   */
-  async #saveEpochs(): Promise<boolean> {
-    const isRequired = this.#areEpochsRequired
-    this.#areEpochsRequired = false
-    try {
-      return await this.#options.leaderEpochs.save()
-    } catch (error) {
-      if (isRequired || !isDiskFull(error)) throw error
-      return false
-    }
-  }
-
-  /** Fsyncs the files. A failure is recorded immediately, because the process may be killed while the other fsyncs hang. */
-  async #syncFiles(files: readonly UnsyncedFile[], offset: number): Promise<void> {
-    await allEnded(files.map(({ file }) => syncOrNote(file, { ...this.#options, offset })))
-  }
-}
-
-/** Keeps the segment open for the duration of an fsync. */
-function pinned(segment: Segment): UnsyncedFile {
-  const file = segment.open()
-  segment.pin()
-  segment.isInJournal = false
-  return { file, synced: () => segment.unpin() }
-}
-
-/** Waits for all fsyncs to finish, even if one fails, so that no file is closed during its fsync. */
-async function allEnded(syncs: readonly Promise<void>[]): Promise<void> {
-  if (syncs.length === 1) return syncs[0]
-  const outcomes = await Promise.allSettled(syncs)
-  for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
 }

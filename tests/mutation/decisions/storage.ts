@@ -46,16 +46,14 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     equivalent: [
       ['last === undefined → false', 'Spreading an empty array gives an equal array.'],
       [
-        'this.#state.failure === null && !this.#isRoundDue → true',
+        'this.#state.failure === null && !this.#rounds.isDue → true',
         'A failed log begins no round, and a due round stays due.',
       ],
       [
-        'this.#state.failure === null && !this.#isRoundDue → this.#state.failure === null || !this.#isRoundDue',
+        'this.#state.failure === null && !this.#rounds.isDue → this.#state.failure === null || !this.#rounds.isDue',
         'A failed log begins no round, and a due round stays due.',
       ],
       ['this.#state.failure === null → true', 'A failed log begins no round.'],
-      ['false → true', 'A failed log begins no round, even if one is due.'],
-      ['false → true', 'A closed log begins no round, even if one is due.'],
       [
         'this.#flushedOffset >= offset → false',
         'The log is then flushed: no journal round has ended since the last fsync of the segment.',
@@ -65,6 +63,14 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
         'The log is then flushed: no journal round has ended since the last fsync of the segment.',
       ],
       ['this.#state.failure !== null → false', '`#mayBeginRound` has just checked this for `#beginMark`.'],
+    ],
+    tests: ['log-writer.test.ts', 'log-writer-steps.test.ts', 'journaled-rounds.test.ts'],
+  },
+  {
+    path: `${STORAGE}/unsynced-files.ts`,
+    decides: ['acknowledged'],
+    functions: ['isEmpty', 'areOnlySegments', 'sync'],
+    equivalent: [
       [
         '!leaderEpochs.isDirty → false',
         'Saved epochs are saved below every offset, and without a segment `isEmpty` decides.',

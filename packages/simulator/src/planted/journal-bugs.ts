@@ -59,8 +59,8 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: LOG_WRITER,
-        from: 'this.journaling === null || this.#isOwnSyncDue',
-        to: 'this.journaling === null || this.#flushing !== null || this.#isOwnSyncDue',
+        from: 'this.journaling === null || this.#rounds.isOwnDue',
+        to: 'this.journaling === null || this.#flushing !== null || this.#rounds.isOwnDue',
       },
     ],
   },
