@@ -268,11 +268,19 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${HANDLERS}/fetch/partition-read.ts`,
     tests: ['partition-read.test.ts', 'fetch-compacted.test.ts'],
     decides: ['authorized', 'fenced', 'truncated', 'acknowledged'],
-    functions: ['find', 'check', 'resultWithoutRead', 'divergence', 'isOutOfRange', 'confirmSynced', 'isIdle'],
+    functions: [
+      'findAuthorized',
+      'accessError',
+      'resultWithoutRead',
+      'divergence',
+      'isOutOfRange',
+      'reportProgress',
+      'isIdle',
+    ],
     equivalent: [
       [
-        'found.leaderRole?.observeFollower → found.leaderRole.observeFollower',
-        '`check` has rejected a follower unless this broker is the leader.',
+        'partition.leaderRole?.observeFollower → partition.leaderRole.observeFollower',
+        '`accessError` has rejected a follower unless this broker is the leader.',
       ],
       [
         'offset >= partition.logStartOffset → true',
@@ -289,6 +297,12 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ],
       ['requested.lastFetchedEpoch < 0 → false', 'A negative epoch has no end offset, which returns null too.'],
     ],
+  },
+  {
+    path: `${HANDLERS}/fetch/partition-result.ts`,
+    tests: ['partition-read.test.ts'],
+    decides: ['truncated'],
+    functions: ['isUrgent', 'mustInclude'],
   },
   {
     path: `${HANDLERS}/fetch-session/session-partitions.ts`,

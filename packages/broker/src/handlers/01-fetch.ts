@@ -1,7 +1,7 @@
 /**
  * Fetch (1): reads whole batches, starting with the batch that contains the requested offset. The handler responds immediately if
  * `minBytes` are available, there is an error, or there is no partition to wait for. Otherwise it waits until a partition changes or
- * `maxWaitMs` has elapsed (fetch-operation.ts). Fetch sessions are implemented in fetch-sessions.ts.
+ * `maxWaitMs` has elapsed (fetch/fetch-operation.ts). Fetch sessions are implemented in fetch-session/.
  *
  * A follower fetches like a consumer, but also reads uncommitted records. Its fetch offset is its fsynced log end offset. While a
  * follower's fetch is waiting, a second request can add partitions to it.
@@ -12,9 +12,11 @@
 import { errorCode, type RequestOf, ZERO_UUID } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { FetchOperation } from './fetch/fetch-operation.ts'
-import type { FetchRequest, FetchResponse } from './fetch/partition-read.ts'
+import type { FetchRequest } from './fetch/partition-read.ts'
+import type { FetchResponse } from './fetch/partition-result.ts'
 import type { FetchSessionRequest } from './fetch-session/fetch-sessions.ts'
 import type { FetchPartition } from './fetch-session/session-partitions.ts'
+import { usesTopicIds } from './partitions/lookup.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import {
   type Failure,
@@ -27,24 +29,25 @@ import {
 import { mayOnCluster } from './request/permissions.ts'
 import { fetchBurstOf } from './request/quota-entity.ts'
 
+type Parts = Pick<
+  BrokerParts,
+  'image' | 'partitions' | 'fetchSessions' | 'replyBytes' | 'config' | 'timers' | 'clock' | 'quotas'
+>
 type Request = RequestOf<typeof Fetch>
 
 /** The first version whose response has a top-level error code. */
 const REQUEST_ERROR_FROM = 7
 
-/** The first version that identifies topics by id. */
-const TOPIC_IDS_FROM = 13
-
 /** The first version in which a consumer may fetch from followers, and a response may name a preferred read replica (KIP-392). */
 const FOLLOWER_READS_FROM = 11
-const MARK_MAX = BigInt(Number.MAX_SAFE_INTEGER)
 
-export function fetch(
-  parts: Pick<
-    BrokerParts,
-    'image' | 'partitions' | 'fetchSessions' | 'replyBytes' | 'config' | 'timers' | 'clock' | 'quotas'
-  >,
-): ServedApi<typeof Fetch> {
+/** The isolation level of a consumer that reads only up to the last stable offset. */
+const READ_COMMITTED = 1
+
+/** The highest offset that a number represents exactly. */
+const OFFSET_MAX = BigInt(Number.MAX_SAFE_INTEGER)
+
+export function fetch(parts: Parts): ServedApi<typeof Fetch> {
   const handle: Handler<typeof Fetch> = (context, request) => {
     const requested = sessionRequest(context, request)
     const session = parts.fetchSessions.start(requested)
@@ -62,7 +65,7 @@ export function fetch(
         parts.config().fetchBytesMax,
         follower === null ? fetchBurstOf(parts.quotas, context) : Infinity,
       ),
-      readCommitted: request.isolationLevel === 1,
+      readCommitted: request.isolationLevel === READ_COMMITTED,
       follower,
       mayReadFollowers: context.apiVersion >= FOLLOWER_READS_FROM,
       rack: request.rackId,
@@ -74,12 +77,6 @@ export function fetch(
   }
   const bytesQuota = (request: Request) => (followerOf(request) === null ? 'consumer_byte_rate' : null)
   return { ...serve(Fetch, handle, failedReply, neverLogged), bytesQuota }
-}
-
-/** Returns null for a consumer. Below version 15, a follower does not send its broker epoch, so any epoch is accepted. */
-function followerOf({ replicaId, replicaState }: Request): FetchRequest['follower'] {
-  if (replicaState.replicaId >= 0) return { replicaId: replicaState.replicaId, brokerEpoch: replicaState.replicaEpoch }
-  return replicaId >= 0 ? { replicaId, brokerEpoch: -1 } : null
 }
 
 function sessionRequest(context: RequestContext, request: Request): FetchSessionRequest {
@@ -98,7 +95,7 @@ function sessionRequest(context: RequestContext, request: Request): FetchSession
         cleanOffset: requested.cleanOffset,
         firstOpenOffset: requested.firstOpenOffset,
         // Long.MAX means that the version is below 18, or that the follower needs no immediate high watermark updates (KIP-1166).
-        knownHighWatermark: requested.highWatermark > MARK_MAX ? -1 : Number(requested.highWatermark),
+        knownHighWatermark: requested.highWatermark > OFFSET_MAX ? -1 : Number(requested.highWatermark),
       })
     }
   }
@@ -106,7 +103,7 @@ function sessionRequest(context: RequestContext, request: Request): FetchSession
     connection: context,
     sessionId: request.sessionId,
     sessionEpoch: request.sessionEpoch,
-    usesTopicIds: context.apiVersion >= TOPIC_IDS_FROM,
+    usesTopicIds: usesTopicIds(context),
     // Authorization is required because any client can claim to be a follower, and a follower's session may evict consumers' sessions.
     isFollower: followerOf(request) !== null && mayOnCluster(context, 'clusterAction'),
     partitions,
@@ -114,6 +111,12 @@ function sessionRequest(context: RequestContext, request: Request): FetchSession
       partitions.map((partition) => ({ topicId: topicId ?? ZERO_UUID, topicName: topic, partition })),
     ),
   }
+}
+
+/** Returns null for a consumer. Below version 15, a follower does not send its broker epoch, so any epoch is accepted. */
+function followerOf({ replicaId, replicaState }: Request): FetchRequest['follower'] {
+  if (replicaState.replicaId >= 0) return { replicaId: replicaState.replicaId, brokerEpoch: replicaState.replicaEpoch }
+  return replicaId >= 0 ? { replicaId, brokerEpoch: -1 } : null
 }
 
 function failedReply({ topics }: Request, { code, version }: Failure): FetchResponse {

@@ -644,8 +644,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/handlers/00-produce.ts',
-        from: 'rows[at] = produced',
-        to: 'rows[at] = { ...produced }',
+        from: '    entries[position] = outcome\n  }',
+        to: '    entries[position] = { ...outcome }\n  }',
       },
     ],
   },

@@ -8,20 +8,16 @@ import { RemoteLogError } from '@ottla/storage'
 import { contextOf } from '../../testing/admin-fixture.ts'
 import { broker, FetchFixture, TOPIC_ID } from '../../testing/fetch-fixture.ts'
 import { type FetchPartition, type FetchReader, SessionPartitions } from '../fetch-session/session-partitions.ts'
+import { extendFetch, isConfirmationDue, isIdle, type PartitionFetch, readPartition } from './partition-read.ts'
 import {
-  extendFetch,
   groupByTopic,
   hasRecords,
-  isConfirmationDue,
-  isFound,
-  isIdle,
+  isKnownPartition,
   isUrgent,
   mustInclude,
-  type PartitionFetch,
   type PartitionResult,
-  readPartition,
   withoutRecords,
-} from './partition-read.ts'
+} from './partition-result.ts'
 
 const IMAGE = { index: 0, replicas: [1, 2, 3], isr: [1, 2], leader: 1, leaderEpoch: 5, partitionEpoch: 9 }
 const TAIL_BYTES = 16 * 1024
@@ -115,8 +111,8 @@ async function prepared(given: Case, { isCached = true } = {}) {
     isFollower: reader.follower !== null,
     throttle: null,
     selectsNearestReplica: true,
-    isObserved: false,
-    isEmpty: true,
+    isProgressReported: false,
+    minOneBatch: true,
     whenFull: 'wait',
     ...given.fetch,
   }
@@ -140,10 +136,10 @@ const OUT_OF_RANGE = 'OFFSET_OUT_OF_RANGE'
 const NO_READ = { denied: [['read', 'topic', 't']] } as const
 const NO_CLUSTER_ACTION = { denied: [['clusterAction', 'cluster', 'kafka-cluster']] } as const
 const UNKNOWN_DENIED = { topicName: 'u', denied: [['read', 'topic', 'u']] } as const
-const granting = (bytes: number, isEmpty = false) => ({
+const granting = (bytes: number, minOneBatch = false) => ({
   ...FOLLOWER,
   fetch: {
-    isEmpty,
+    minOneBatch,
     throttle: { grant: () => bytes, hasHeldBack: () => bytes === 0 } as unknown as PartitionFetch['throttle'],
   },
 })
@@ -269,9 +265,9 @@ const READS: [rule: string, Case, outcome: string | number[]][] = [
   ['a follower is not redirected', { ...FOLLOWER, rack: 'b' }, [4, 6, 8]],
 
   ['the first batch of a response exceeds the limits', { bytesLeft: 0 }, [4]],
-  ['a later partition respects the limit of the response', { bytesLeft: 0, fetch: { isEmpty: false } }, []],
-  ['a later partition respects its own limit', { maxBytes: 1, fetch: { isEmpty: false } }, []],
-  ['no records have no aborted transactions', { readCommitted: true, maxBytes: 1, fetch: { isEmpty: false } }, []],
+  ['a later partition respects the limit of the response', { bytesLeft: 0, fetch: { minOneBatch: false } }, []],
+  ['a later partition respects its own limit', { maxBytes: 1, fetch: { minOneBatch: false } }, []],
+  ['no records have no aborted transactions', { readCommitted: true, maxBytes: 1, fetch: { minOneBatch: false } }, []],
   [
     'only a read_committed consumer needs the aborted transactions',
     { before: ({ partition }) => Object.assign(partition.reads, { abortedTransactions: assert.fail }) },
@@ -314,7 +310,7 @@ for (const [rule, given, highWatermark] of [
   ['a fetch with a fenced epoch', { ...AT_END, currentLeaderEpoch: 4 }, 8],
   ['a fetch of a diverged follower', { ...AT_END, lastFetchedEpoch: 3 }, 8],
   ['a fetch without permission', { ...AT_END, ...NO_CLUSTER_ACTION }, 8],
-  ['a repeated read of the same fetch', { ...AT_END, fetch: { isObserved: true } }, 8],
+  ['a repeated read of the same fetch', { ...AT_END, fetch: { isProgressReported: true } }, 8],
 ] as const) {
   test(`${rule} at the log end offset ${highWatermark === 10 ? 'commits' : 'does not commit'} the records`, async () => {
     const [reading, extending] = [await prepared(given), await prepared(given)]
@@ -448,7 +444,7 @@ const IDLE: [what: string, Case, isIdle: boolean][] = [
   ['a follower that has everything', { ...IN_SESSION, ...AT_END }, true],
   [
     'a follower that lacks records',
-    { ...IN_SESSION, ...FOLLOWER, fetchOffset: 8, before: committed, fetch: { isObserved: true } },
+    { ...IN_SESSION, ...FOLLOWER, fetchOffset: 8, before: committed, fetch: { isProgressReported: true } },
     false,
   ],
   [
@@ -494,7 +490,7 @@ for (const [what, given, sent, isIncluded] of [
 
 for (const [who, given, sentAfterMs, isDue] of [
   ["a follower's earlier fetch", { ...IN_SESSION, ...AT_END }, 99, true],
-  ["a follower's later fetch", { ...IN_SESSION, ...AT_END, fetch: { isObserved: true } }, 100, false],
+  ["a follower's later fetch", { ...IN_SESSION, ...AT_END, fetch: { isProgressReported: true } }, 100, false],
   ['a sessionless follower', AT_END, 99, false],
   ['a consumer', IN_SESSION, 99, false],
   ['a follower without permission', { ...IN_SESSION, ...AT_END, ...NO_CLUSTER_ACTION }, 99, false],
@@ -519,7 +515,7 @@ for (const [what, given, exists] of [
 ] as const) {
   test(`${what} completes the fetch, and the partition counts as ${exists ? 'existing' : 'missing'}`, async () => {
     const result = await (await prepared(given)).read()
-    assert.deepEqual([isUrgent(result), isFound(result)], [true, exists])
+    assert.deepEqual([isUrgent(result), isKnownPartition(result)], [true, exists])
   })
 }
 
@@ -624,7 +620,7 @@ test('a follower is sent no change while the log is closed for a move, and is wo
   Object.assign(target, { highWatermark: 6, logStartOffset: 2 })
   const result = await read()
   target.listen()
-  assert.deepEqual([mustInclude(result), isFound(result), partition.waiters.count], [false, true, 1])
+  assert.deepEqual([mustInclude(result), isKnownPartition(result), partition.waiters.count], [false, true, 1])
 })
 
 const REJECTED_DURING_MOVE: [what: string, Case, error: string][] = [

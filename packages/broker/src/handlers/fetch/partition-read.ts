@@ -2,13 +2,11 @@
  * Handles one partition of a fetch: finds the partition, checks that the reader may read it on this broker, and reads records up to the
  * limits. The fetch operation (fetch-operation.ts) decides how much may be read, and whether the result is enough for a response.
  *
- * The end of the file defines the result for one partition, and decides whether the response must include it.
- *
- * These functions take the operation itself as an argument, so that a fetch allocates no additional object per partition.
+ * Most functions take the same three arguments, so that a fetch allocates no additional object per partition: `fetch` is the operation,
+ * `target` is the session's entry with what the reader has requested, and `partition` is this broker's replica.
  */
 import type { MetadataImage } from '@ottla/metadata'
-import { type ErrorName, errorCode, type ResponseInputOf } from '@ottla/protocol'
-import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import type { ErrorName } from '@ottla/protocol'
 import { batchRecordCount, endOffsetOf, nextBatchAt } from '@ottla/protocol/records'
 import {
   type AbortedTransaction,
@@ -24,17 +22,18 @@ import type { Reader } from '../../partition/partition-reads.ts'
 import type { TombstoneBounds } from '../../partition/storage/removed-tombstones.ts'
 import type { SessionStart } from '../fetch-session/fetch-sessions.ts'
 import type { FetchPartition, FetchReader, SessionPartition } from '../fetch-session/session-partitions.ts'
-import { findPartition, missingTopic, readError, resolveTopic } from '../partitions/lookup.ts'
+import { findPartition, missingTopic, readError, resolveTopic, usesTopicIds } from '../partitions/lookup.ts'
 import { isOnline } from '../partitions/topic-partitions.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
-import type { Draft, RequestContext } from '../request/handler.ts'
+import type { RequestContext } from '../request/handler.ts'
 import { mayOnCluster } from '../request/permissions.ts'
+import { failedResult, isUrgent, type PartitionResponse, type PartitionResult } from './partition-result.ts'
 import type { SendingThrottle } from './sending-throttle.ts'
 
-/** The first version that identifies topics by id. */
-const TOPIC_IDS_FROM = 13
+/** The first version whose clients know KAFKA_STORAGE_ERROR. */
 const STORAGE_ERROR_FROM = 6
 
+/** A Fetch request with its session, and with the broker's limits applied. */
 export interface FetchRequest extends FetchReader {
   readonly context: RequestContext
   readonly session: Extract<SessionStart, { kind: 'started' }>
@@ -53,9 +52,9 @@ export interface PartitionFetch {
   /** Whether `replica.selector.class` directs consumers to their nearest replica. */
   readonly selectsNearestReplica: boolean
   /** Whether the follower's progress in this fetch was already reported to the partitions. */
-  readonly isObserved: boolean
+  readonly isProgressReported: boolean
   /** Whether to read the first batch regardless of its size. True if no earlier partition has records. */
-  readonly isEmpty: boolean
+  readonly minOneBatch: boolean
   readonly whenFull: WhenFull
 }
 
@@ -66,12 +65,43 @@ export function readPartition(fetch: PartitionFetch, target: SessionPartition, b
   // The session does not listen to the partition until the read has ended, because changes that this fetch itself causes must not wake the
   // fetch.
   target.found(null)
-  const found = find(fetch, target.requested)
-  if (typeof found === 'string') return resultWithoutPartition(fetch, target, found)
-  const reading = (fetch.isFollower ? readForFollower : readFound)(fetch, found, target, bytesLeft)
+  const partition = findAuthorized(fetch, target.requested)
+  if (typeof partition === 'string') return resultWithoutPartition(fetch, target, partition)
+  const reading = (fetch.isFollower ? readForFollower : checkAndRead)(fetch, target, partition, bytesLeft)
   // Do not listen to a throttled partition, because each append would needlessly wake the fetch. The fetch waits for `maxWaitMs` instead.
-  if (fetch.throttle?.hasHeldBack(found) !== true) target.found(found)
+  if (fetch.throttle?.hasHeldBack(partition) !== true) target.found(partition)
   return reading
+}
+
+/**
+ * Adds a partition to the follower's waiting fetch after the follower has fsynced its log. The fetch offset is reported to the leader
+ * immediately, so that producers need not wait for the next fetch.
+ */
+export function extendFetch(fetch: PartitionFetch, target: SessionPartition): void {
+  const partition = findAuthorized(fetch, target.requested)
+  if (typeof partition !== 'string' && resultWithoutRead(fetch, target, partition) === null)
+    reportProgress(fetch, target, partition)
+  fetch.request.session.partitions.moved(target)
+}
+
+function findAuthorized(fetch: PartitionFetch, requested: FetchPartition): Partition | ErrorName {
+  const { isFollower } = fetch
+  const { context } = fetch.request
+  const isRejected = isFollower && !mayOnCluster(context, 'clusterAction')
+  if (isRejected) return 'TOPIC_AUTHORIZATION_FAILED'
+  const { topicName: name, topicId } = requested
+  const topic = resolveTopic(fetch.parts.image(), { name, topicId }, usesTopicIds(context))
+  if (typeof topic === 'string') {
+    return isFollower ? topic : missingTopic(context, { error: topic, name, operation: 'read' })
+  }
+  if (!isFollower && !context.authorize('read', 'topic', topic.name)) return 'TOPIC_AUTHORIZATION_FAILED'
+  const partition = findPartition(fetch.parts.partitions, topic, requested.partition)
+  return partition === 'KAFKA_STORAGE_ERROR' ? storageError(fetch) : partition
+}
+
+function storageError(fetch: PartitionFetch): ErrorName {
+  const { apiVersion } = fetch.request.context
+  return apiVersion >= STORAGE_ERROR_FROM ? 'KAFKA_STORAGE_ERROR' : 'NOT_LEADER_OR_FOLLOWER'
 }
 
 /**
@@ -80,7 +110,7 @@ export function readPartition(fetch: PartitionFetch, target: SessionPartition, b
  */
 function resultWithoutPartition(fetch: PartitionFetch, target: SessionPartition, error: ErrorName): PartitionResult {
   const { requested, highWatermark, logStartOffset } = target
-  const failed = failedResult(target, null, error, requested)
+  const failed = failedResult(target, null, error)
   if (error !== 'NOT_LEADER_OR_FOLLOWER' || !fetch.isFollower || !fetch.request.session.incremental) return failed
   const closed = fetch.parts.partitions.findClosed(requested.topicId, requested.partition)
   if (closed === undefined) return failed
@@ -91,20 +121,24 @@ function resultWithoutPartition(fetch: PartitionFetch, target: SessionPartition,
 /** Reads for a follower, and attaches the leader's log state as captured before the read. See `LeaderMarks`. */
 function readForFollower(
   fetch: PartitionFetch,
-  found: Partition,
   target: SessionPartition,
+  partition: Partition,
   bytesLeft: number,
 ): Reading {
   const { fetchOffset, logStartOffset, cleanOffset } = target.requested
   const isCopying = fetchOffset === logStartOffset || fetchOffset < cleanOffset
-  const bounds = isCopying ? fetch.parts.partitions.tombstoneBoundsOf(found) : null
-  const { recoveredEpoch } = found
-  const reading = readFound(fetch, found, target, bytesLeft)
-  if (reading instanceof Promise) return reading.then((result) => describeLog(result, bounds, recoveredEpoch))
-  return describeLog(reading, bounds, recoveredEpoch)
+  const bounds = isCopying ? fetch.parts.partitions.tombstoneBoundsOf(partition) : null
+  const { recoveredEpoch } = partition
+  const reading = checkAndRead(fetch, target, partition, bytesLeft)
+  if (reading instanceof Promise) return reading.then((result) => withLeaderMarks(result, bounds, recoveredEpoch))
+  return withLeaderMarks(reading, bounds, recoveredEpoch)
 }
 
-function describeLog(result: PartitionResult, bounds: TombstoneBounds | null, recoveredEpoch: number): PartitionResult {
+function withLeaderMarks(
+  result: PartitionResult,
+  bounds: TombstoneBounds | null,
+  recoveredEpoch: number,
+): PartitionResult {
   const { response } = result
   if (recoveredEpoch > 0) response.recoveredEpoch = recoveredEpoch
   if (bounds === null) return result
@@ -113,74 +147,210 @@ function describeLog(result: PartitionResult, bounds: TombstoneBounds | null, re
   return result
 }
 
-function readFound(fetch: PartitionFetch, found: Partition, target: SessionPartition, bytesLeft: number): Reading {
-  const early = resultWithoutRead(fetch, found, target)
+function checkAndRead(
+  fetch: PartitionFetch,
+  target: SessionPartition,
+  partition: Partition,
+  bytesLeft: number,
+): Reading {
+  const early = resultWithoutRead(fetch, target, partition)
   if (early !== null) return early
-  confirmSynced(fetch, found, target)
-  return readRecords(fetch, found, target, bytesLeft)
+  reportProgress(fetch, target, partition)
+  return readRecords(fetch, target, partition, bytesLeft)
 }
+
+// The checks before a read.
 
 /**
  * Returns a result without records if the reader may not read from this replica or from this offset. Returns null if the read may proceed.
  */
-function resultWithoutRead(fetch: PartitionFetch, found: Partition, target: SessionPartition): PartitionResult | null {
+function resultWithoutRead(
+  fetch: PartitionFetch,
+  target: SessionPartition,
+  partition: Partition,
+): PartitionResult | null {
   const { requested } = target
-  const rejection = check(fetch, found, requested)
-  if (rejection) return failedResult(target, found, rejection, requested)
-  const nearer = preferredReplica(fetch, found, requested)
-  if (nearer !== null) return redirected(fetch, nearer, target, found)
+  const rejection = accessError(fetch, partition, requested)
+  if (rejection) return failedResult(target, partition, rejection)
+  const nearer = preferredReplica(fetch, partition, requested)
+  if (nearer !== null) return redirected(fetch, target, partition, nearer)
   // A new leader may already exist, in which case only that leader has the authoritative log beyond this broker's high watermark.
-  const mayHaveNewLeader = !fetch.isFollower && found.leaderRole?.mayHaveNewLeader === true
-  if (mayHaveNewLeader && !isServedWithoutSession(found, requested))
-    return failedResult(target, found, 'NOT_LEADER_OR_FOLLOWER', requested)
-  const diverging = divergence(found, requested)
-  if (diverging && found.isLeader)
-    return resultOf(fetch, target, found, noRecords('end'), { divergingEpoch: diverging })
+  const mayHaveNewLeader = !fetch.isFollower && partition.leaderRole?.mayHaveNewLeader === true
+  if (mayHaveNewLeader && !isServedWithoutSession(partition, requested))
+    return failedResult(target, partition, 'NOT_LEADER_OR_FOLLOWER')
+  const diverging = divergence(partition, requested)
+  if (diverging && partition.isLeader)
+    return resultOf(fetch, target, partition, noRecords('end'), { divergingEpoch: diverging })
   // A follower of a compacted log lacks the epochs whose records were all compacted away. That is not a divergence, because
   // the follower still has everything that the consumer has read.
   const isBehindReader = diverging !== null && diverging.endOffset < requested.fetchOffset
-  if (isBehindReader || isOutOfRange(found, requested)) return failedResult(target, found, rangeError(found), requested)
+  if (isBehindReader || isOutOfRange(partition, requested))
+    return failedResult(target, partition, rangeError(partition))
   // A follower replicates only from the leader's local log.
-  const isMoved = fetch.isFollower && requested.fetchOffset < found.log.logStartOffset
-  return isMoved ? failedResult(target, found, 'OFFSET_MOVED_TO_TIERED_STORAGE', requested) : null
+  const isOnlyRemote = fetch.isFollower && requested.fetchOffset < partition.log.logStartOffset
+  return isOnlyRemote ? failedResult(target, partition, 'OFFSET_MOVED_TO_TIERED_STORAGE') : null
 }
+
+/** Returns the error if this replica cannot serve this reader now, and otherwise null. */
+function accessError(fetch: PartitionFetch, partition: Partition, requested: FetchPartition): ErrorName | null {
+  const epochError = partition.checkLeaderEpoch(requested.currentLeaderEpoch)
+  if (epochError) return epochError
+  const mayRead = partition.isLeader || (!fetch.isFollower && fetch.request.mayReadFollowers)
+  if (!mayRead || isUnknownReplica(fetch, partition)) return 'NOT_LEADER_OR_FOLLOWER'
+  if (partition.isOffline) return storageError(fetch)
+  // This replica was elected while it was truncating its log. Its epochs and offsets are not valid until the truncation has finished.
+  if (!partition.log.isUsable || partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
+  const { follower } = fetch.request
+  if (partition.recovery.awaitsTakeover() && (follower !== null || !isAtEmptyStart(partition, requested)))
+    return 'NOT_LEADER_OR_FOLLOWER'
+  if (follower === null) return null
+  return partition.leaderRole!.needsReset(follower, requested) ? 'OFFSET_OUT_OF_RANGE' : null
+}
+
+/** Whether the fetch comes from a broker that is not a follower of this partition. */
+function isUnknownReplica(fetch: PartitionFetch, partition: Partition): boolean {
+  const { follower } = fetch.request
+  if (follower === null) return false
+  const { replicas, leader } = partition.image
+  return follower.replicaId === leader || !replicas.includes(follower.replicaId)
+}
+
+/**
+ * A recovering leader rejects fetches, because the takeover may replace its last records and its high watermark. Consumers at offset 0 of
+ * an empty log are exempt. They have no position to lose, and would otherwise retry without backoff throughout an object store outage.
+ */
+function isAtEmptyStart(partition: Partition, { fetchOffset }: FetchPartition): boolean {
+  return partition.logEndOffset === 0 && fetchOffset === 0 && !partition.recovery.isBrief
+}
+
+function preferredReplica(fetch: PartitionFetch, partition: Partition, { fetchOffset }: FetchPartition): number | null {
+  const { rack, context } = fetch.request
+  if (!mayChooseReplica(fetch)) return null
+  return nearerReplica(partition, { image: fetch.parts.image(), listener: context.listener, rack, fetchOffset })
+}
+
+function mayChooseReplica(fetch: PartitionFetch): boolean {
+  const { rack, mayReadFollowers } = fetch.request
+  return !fetch.isFollower && mayReadFollowers && rack !== '' && fetch.selectsNearestReplica
+}
+
+interface RackClient {
+  readonly image: MetadataImage
+  readonly listener: string
+  readonly rack: string
+  readonly fetchOffset: number
+}
+
+/**
+ * Selects a consumer's preferred read replica (KIP-392), as Kafka's RackAwareReplicaSelector does: a replica in the consumer's rack, if the
+ * leader is in another rack. Returns null if the consumer should keep fetching from this broker.
+ */
+function nearerReplica(
+  partition: Pick<Partition, 'image' | 'leaderRole'>,
+  { image, listener, rack, fetchOffset }: RackClient,
+): number | null {
+  const rackOf = (id: number): string | null => image.brokers.get(id)?.rack ?? null
+  if (rackOf(partition.image.leader) === rack) return null
+  const holders = partition.leaderRole?.followersWith(fetchOffset) ?? []
+  return holders.find((id) => rackOf(id) === rack && isOnline(image, id, listener)) ?? null
+}
+
+function redirected(
+  fetch: PartitionFetch,
+  target: SessionPartition,
+  partition: Partition,
+  preferredReadReplica: number,
+): PartitionResult {
+  const result = resultOf(fetch, target, partition, noRecords('end'))
+  return { ...result, response: { ...result.response, preferredReadReplica, abortedTransactions: null } }
+}
+
+/**
+ * Whether a leader whose session has expired may serve this consumer. This is allowed if the next record is committed on this broker and
+ * the log has not diverged from the consumer's position. A consumer at the high watermark may long-poll on this broker as long as all
+ * in-sync followers are still fetching.
+ */
+function isServedWithoutSession(partition: Partition, requested: FetchPartition): boolean {
+  const { highWatermark, leaderRole } = partition
+  const isCommitted =
+    leaderRole?.isAbandoned === true ? requested.fetchOffset < highWatermark : requested.fetchOffset <= highWatermark
+  return isCommitted && !isOutOfRange(partition, requested) && !divergence(partition, requested)
+}
+
+/** If the reader's history diverges from the log, returns the last common epoch and offset (KIP-320). */
+function divergence(partition: Partition, requested: FetchPartition): { epoch: number; endOffset: number } | null {
+  if (requested.lastFetchedEpoch < 0) return null
+  const end = endOfEpoch(partition, requested.lastFetchedEpoch)
+  if (end === null || (end.epoch === requested.lastFetchedEpoch && end.endOffset >= requested.fetchOffset)) return null
+  return end
+}
+
+function endOfEpoch(partition: Partition, epoch: number): { epoch: number; endOffset: number } | null {
+  return partition.log.leaderEpochs.endOffsetFor(epoch, partition.logEndOffset)
+}
+
+/** An epoch that is not in the log is also treated as out of range, because the point of divergence cannot be found. */
+function isOutOfRange(partition: Partition, requested: FetchPartition): boolean {
+  const { lastFetchedEpoch, fetchOffset } = requested
+  if (fetchOffset < partition.logStartOffset || fetchOffset > partition.logEndOffset) return true
+  return lastFetchedEpoch >= 0 && endOfEpoch(partition, lastFetchedEpoch) === null
+}
+
+/**
+ * Returns the error for an offset that is out of range on this replica. Only the leader can determine which offsets exist, because a
+ * follower may be lagging. A consumer may also mistake a follower for the leader, because a leader whose session has expired advertises
+ * that follower as the leader (partitions/topic-partitions.ts). A follower therefore redirects the consumer to the leader, whereas Kafka
+ * returns OFFSET_OUT_OF_RANGE.
+ */
+function rangeError({ isLeader }: Partition): ErrorName {
+  return isLeader ? 'OFFSET_OUT_OF_RANGE' : 'NOT_LEADER_OR_FOLLOWER'
+}
+
+// The read.
 
 /**
  * Reports the follower's fetch offset to the leader, which may advance the high watermark, because a follower has fsynced everything below
  * that offset. This happens before the read, and only once per request, even if the partition is read repeatedly.
  */
-function confirmSynced(fetch: PartitionFetch, found: Partition, target: SessionPartition): void {
+function reportProgress(fetch: PartitionFetch, target: SessionPartition, partition: Partition): void {
   const { follower } = fetch.request
-  if (follower === null || fetch.isObserved) return
+  if (follower === null || fetch.isProgressReported) return
   const { fetchOffset, logStartOffset } = target.requested
-  if (fetchOffset === logStartOffset) found.removedTombstones.copyBegins(follower)
+  if (fetchOffset === logStartOffset) partition.removedTombstones.copyBegins(follower)
   const { sentAfterMs } = fetch.request.session.partitions
   const { replicaId, brokerEpoch } = follower
-  found.leaderRole?.observeFollower({ replicaId, brokerEpoch, fetchOffset, logStartOffset, sentAfterMs, claim: target })
+  partition.leaderRole?.observeFollower({
+    replicaId,
+    brokerEpoch,
+    fetchOffset,
+    logStartOffset,
+    sentAfterMs,
+    claim: target,
+  })
 }
 
-/**
- * Adds a partition to the follower's waiting fetch after the follower has fsynced its log. The fetch offset is reported to the leader
- * immediately, so that producers need not wait for the next fetch.
- */
-export function extendFetch(fetch: PartitionFetch, target: SessionPartition): void {
-  const found = find(fetch, target.requested)
-  if (typeof found !== 'string' && resultWithoutRead(fetch, found, target) === null) confirmSynced(fetch, found, target)
-  fetch.request.session.partitions.moved(target)
-}
-
-function readRecords(fetch: PartitionFetch, found: Partition, target: SessionPartition, bytesLeft: number): Reading {
+function readRecords(
+  fetch: PartitionFetch,
+  target: SessionPartition,
+  partition: Partition,
+  bytesLeft: number,
+): Reading {
   const { requested } = target
-  const isReadable = requested.fetchOffset < found.reads.readableEnd(readerOf(fetch))
+  const isReadable = requested.fetchOffset < partition.reads.readableEnd(readerOf(fetch))
   const wantedBytes = Math.min(requested.maxBytes, bytesLeft)
-  const grant = (isReadable ? fetch.throttle?.grant(found, wantedBytes) : undefined) ?? wantedBytes
-  const minOneBatch = fetch.isEmpty
+  const grant = (isReadable ? fetch.throttle?.grant(partition, wantedBytes) : undefined) ?? wantedBytes
+  const { minOneBatch } = fetch
   // If the quota allows less than one batch, a whole batch is still read, and charged to the quota afterwards.
   const isThrottled = grant < wantedBytes
   const nothingToRead = !isReadable || (grant <= 0 && (isThrottled || !minOneBatch))
-  if (nothingToRead) return resultOf(fetch, target, found, noRecords('end'))
+  if (nothingToRead) return resultOf(fetch, target, partition, noRecords('end'))
   const read = { offset: requested.fetchOffset, maxBytes: Math.max(0, grant), minOneBatch: minOneBatch || isThrottled }
-  return readLog(fetch, target, found, { ...read, whenFull: fetch.whenFull })
+  return readLog(fetch, target, partition, { ...read, whenFull: fetch.whenFull })
+}
+
+function readerOf({ isFollower, request }: PartitionFetch): Reader {
+  if (isFollower) return 'follower'
+  return request.readCommitted ? 'committed consumer' : 'consumer'
 }
 
 function readLog(fetch: PartitionFetch, target: SessionPartition, partition: Partition, read: ReadRequest): Reading {
@@ -208,24 +378,14 @@ function revalidateAfterRead(
   partition: Partition,
   loaded: { read: ReadRequest; lease: ReadLease },
 ): Reading {
-  const rejection = currentError(fetch, partition, target.requested)
+  const rejection = errorAfterWait(fetch, partition, target.requested)
   if (rejection === null) return skipEmptyBatches(fetch, target, partition, loaded)
   loaded.lease.release()
-  return failedResult(target, partition, rejection, target.requested)
+  return failedResult(target, partition, rejection)
 }
 
-function currentError(fetch: PartitionFetch, partition: Partition, requested: FetchPartition): ErrorName | null {
-  return check(fetch, partition, requested) ?? (isOutOfRange(partition, requested) ? rangeError(partition) : null)
-}
-
-/**
- * Returns the error for an offset that is out of range on this replica. Only the leader can determine which offsets exist, because a
- * follower may be lagging. A consumer may also mistake a follower for the leader, because a leader whose session has expired advertises
- * that follower as the leader (partitions/topic-partitions.ts). A follower therefore redirects the consumer to the leader, whereas Kafka
- * returns OFFSET_OUT_OF_RANGE.
- */
-function rangeError({ isLeader }: Partition): ErrorName {
-  return isLeader ? 'OFFSET_OUT_OF_RANGE' : 'NOT_LEADER_OR_FOLLOWER'
+function errorAfterWait(fetch: PartitionFetch, partition: Partition, requested: FetchPartition): ErrorName | null {
+  return accessError(fetch, partition, requested) ?? (isOutOfRange(partition, requested) ? rangeError(partition) : null)
 }
 
 /**
@@ -248,6 +408,14 @@ function skipEmptyBatches(
   return readLog(fetch, target, partition, { ...read, offset })
 }
 
+/** Returns the offset after the batches if they are all empty. Returns null if one contains a record, or if there are no batches. */
+function endOfEmptied({ parts }: ReadLease): number | null {
+  for (const part of parts) {
+    for (let at = 0; at < part.length; at = nextBatchAt(part, at)) if (batchRecordCount(part, at) > 0) return null
+  }
+  return parts.length === 0 ? null : endOffsetOf(parts.at(-1)!)
+}
+
 /** Lists the aborted transactions among the records, so that read_committed consumers can skip their records. */
 function withAborted(
   fetch: PartitionFetch,
@@ -258,10 +426,10 @@ function withAborted(
   const { lease } = loaded
   if (!fetch.request.readCommitted || lease.parts.length === 0) return resultOf(fetch, target, partition, lease)
   try {
-    const found = partition.reads.abortedTransactions(lease, target.requested.fetchOffset)
-    if (!(found instanceof Promise)) return resultOf(fetch, target, partition, lease, { aborted: found })
-    return found
-      .then((aborted) => withAbortedOf(fetch, target, partition, { ...loaded, aborted }))
+    const listing = partition.reads.abortedTransactions(lease, target.requested.fetchOffset)
+    if (!(listing instanceof Promise)) return resultOf(fetch, target, partition, lease, { aborted: listing })
+    return listing
+      .then((aborted) => revalidateAfterIndexRead(fetch, target, partition, { ...loaded, aborted }))
       .catch((error: unknown) => {
         lease.release()
         return readFailed(fetch, target, partition, error)
@@ -273,16 +441,16 @@ function withAborted(
 }
 
 /** Validates the partition again, as `revalidateAfterRead` does, because the aborted transaction index was read from a file. */
-function withAbortedOf(
+function revalidateAfterIndexRead(
   fetch: PartitionFetch,
   target: SessionPartition,
   partition: Partition,
   { read, lease, aborted }: { read: ReadRequest; lease: FetchLease; aborted: AbortedTransaction[] | null },
 ): Reading {
-  const rejection = currentError(fetch, partition, target.requested)
+  const rejection = errorAfterWait(fetch, partition, target.requested)
   if (rejection === null && aborted !== null) return resultOf(fetch, target, partition, lease, { aborted })
   lease.release()
-  if (rejection !== null) return failedResult(target, partition, rejection, target.requested)
+  if (rejection !== null) return failedResult(target, partition, rejection)
   return readLog(fetch, target, partition, read)
 }
 
@@ -293,74 +461,7 @@ function readFailed(
   error: unknown,
 ): PartitionResult {
   const reported = readError(partition, error)
-  return failedResult(
-    target,
-    partition,
-    reported === 'KAFKA_STORAGE_ERROR' ? storageError(fetch) : reported,
-    target.requested,
-  )
-}
-
-function storageError(fetch: PartitionFetch): ErrorName {
-  const { apiVersion } = fetch.request.context
-  return apiVersion >= STORAGE_ERROR_FROM ? 'KAFKA_STORAGE_ERROR' : 'NOT_LEADER_OR_FOLLOWER'
-}
-
-function find(fetch: PartitionFetch, requested: FetchPartition): Partition | ErrorName {
-  const { isFollower } = fetch
-  const { context } = fetch.request
-  const isRejected = isFollower && !mayOnCluster(context, 'clusterAction')
-  if (isRejected) return 'TOPIC_AUTHORIZATION_FAILED'
-  const { topicName: name, topicId } = requested
-  const topic = resolveTopic(fetch.parts.image(), { name, topicId }, context.apiVersion >= TOPIC_IDS_FROM)
-  if (typeof topic === 'string') {
-    return isFollower ? topic : missingTopic(context, { error: topic, name, operation: 'read' })
-  }
-  if (!isFollower && !context.authorize('read', 'topic', topic.name)) return 'TOPIC_AUTHORIZATION_FAILED'
-  const found = findPartition(fetch.parts.partitions, topic, requested.partition)
-  return found === 'KAFKA_STORAGE_ERROR' ? storageError(fetch) : found
-}
-
-function check(fetch: PartitionFetch, partition: Partition, requested: FetchPartition): ErrorName | null {
-  const epochError = partition.checkLeaderEpoch(requested.currentLeaderEpoch)
-  if (epochError) return epochError
-  const mayRead = partition.isLeader || (!fetch.isFollower && fetch.request.mayReadFollowers)
-  if (!mayRead || isUnknownReplica(fetch, partition)) return 'NOT_LEADER_OR_FOLLOWER'
-  if (partition.isOffline) return storageError(fetch)
-  // This replica was elected while it was truncating its log. Its epochs and offsets are not valid until the truncation has finished.
-  if (!partition.log.isUsable || partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
-  const { follower } = fetch.request
-  if (partition.recovery.awaitsTakeover() && (follower !== null || !isAtEmptyStart(partition, requested)))
-    return 'NOT_LEADER_OR_FOLLOWER'
-  if (follower === null) return null
-  return partition.leaderRole!.needsReset(follower, requested) ? 'OFFSET_OUT_OF_RANGE' : null
-}
-
-/**
- * A recovering leader rejects fetches, because the takeover may replace its last records and its high watermark. Consumers at offset 0 of
- * an empty log are exempt. They have no position to lose, and would otherwise retry without backoff throughout an object store outage.
- */
-function isAtEmptyStart(partition: Partition, { fetchOffset }: FetchPartition): boolean {
-  return partition.logEndOffset === 0 && fetchOffset === 0 && !partition.recovery.isBrief
-}
-
-function preferredReplica(fetch: PartitionFetch, partition: Partition, { fetchOffset }: FetchPartition): number | null {
-  const { rack, context } = fetch.request
-  if (!mayChooseReplica(fetch)) return null
-  return nearerReplica(partition, { image: fetch.parts.image(), listener: context.listener, rack, fetchOffset })
-}
-
-function mayChooseReplica(fetch: PartitionFetch): boolean {
-  const { rack, mayReadFollowers } = fetch.request
-  return !fetch.isFollower && mayReadFollowers && rack !== '' && fetch.selectsNearestReplica
-}
-
-/** Whether the fetch comes from a broker that is not a follower of this partition. */
-function isUnknownReplica(fetch: PartitionFetch, partition: Partition): boolean {
-  const { follower } = fetch.request
-  if (follower === null) return false
-  const { replicas, leader } = partition.image
-  return follower.replicaId === leader || !replicas.includes(follower.replicaId)
+  return failedResult(target, partition, reported === 'KAFKA_STORAGE_ERROR' ? storageError(fetch) : reported)
 }
 
 function resultOf(
@@ -392,6 +493,8 @@ function resultOf(
   return { target, partition, response, lease }
 }
 
+// What a result means for the session's next fetch.
+
 /**
  * Whether the session's next fetches can skip the partition until it reports a change. This requires that the reader is caught up, and that
  * the result depends on neither elapsed time nor the state of another broker.
@@ -412,16 +515,6 @@ export function isIdle(fetch: PartitionFetch, result: PartitionResult): boolean 
 }
 
 /**
- * Whether a consumer's implicit session may repeat this response while the partition is idle. With no transaction open, the last stable
- * offset cannot move before the high watermark does.
- */
-function isRepeatable({ isFollower, request }: PartitionFetch, { target, response }: PartitionResult): boolean {
-  const { highWatermark, lastStableOffset } = response
-  const isAtEnd = target.requested.fetchOffset === highWatermark && lastStableOffset === highWatermark
-  return isAtEnd && !isFollower && request.session.sessionId === 0
-}
-
-/**
  * Whether the leader needs another fetch from this follower to confirm its leadership. Only the next fetch of a session is guaranteed to
  * have been sent after this response.
  */
@@ -431,162 +524,17 @@ export function isConfirmationDue({ request }: PartitionFetch, { partition }: Pa
   return session.partitions.sentAfterMs < (partition?.leaderRole?.confirmationNeededMs ?? Number.NEGATIVE_INFINITY)
 }
 
+/**
+ * Whether a consumer's implicit session may repeat this response while the partition is idle. With no transaction open, the last stable
+ * offset cannot move before the high watermark does.
+ */
+function isRepeatable({ isFollower, request }: PartitionFetch, { target, response }: PartitionResult): boolean {
+  const { highWatermark, lastStableOffset } = response
+  const isAtEnd = target.requested.fetchOffset === highWatermark && lastStableOffset === highWatermark
+  return isAtEnd && !isFollower && request.session.sessionId === 0
+}
+
 /** Whether the consumer will be redirected to a preferred read replica once that replica is online and has caught up. */
 function mayBeRedirected(fetch: PartitionFetch, { image: { leader }, isLeader }: Partition): boolean {
   return isLeader && mayChooseReplica(fetch) && fetch.parts.image().brokers.get(leader)?.rack !== fetch.request.rack
-}
-
-function redirected(
-  fetch: PartitionFetch,
-  preferredReadReplica: number,
-  target: SessionPartition,
-  partition: Partition,
-): PartitionResult {
-  const result = resultOf(fetch, target, partition, noRecords('end'))
-  return { ...result, response: { ...result.response, preferredReadReplica, abortedTransactions: null } }
-}
-
-function readerOf({ isFollower, request }: PartitionFetch): Reader {
-  if (isFollower) return 'follower'
-  return request.readCommitted ? 'committed consumer' : 'consumer'
-}
-
-/** Returns the offset after the batches if they are all empty. Returns null if one contains a record, or if there are no batches. */
-function endOfEmptied({ parts }: ReadLease): number | null {
-  for (const part of parts) {
-    for (let at = 0; at < part.length; at = nextBatchAt(part, at)) if (batchRecordCount(part, at) > 0) return null
-  }
-  return parts.length === 0 ? null : endOffsetOf(parts.at(-1)!)
-}
-
-/**
- * Whether a leader whose session has expired may serve this consumer. This is allowed if the next record is committed on this broker and
- * the log has not diverged from the consumer's position. A consumer at the high watermark may long-poll on this broker as long as all
- * in-sync followers are still fetching.
- */
-function isServedWithoutSession(partition: Partition, requested: FetchPartition): boolean {
-  const { highWatermark, leaderRole } = partition
-  const isCommitted =
-    leaderRole?.isAbandoned === true ? requested.fetchOffset < highWatermark : requested.fetchOffset <= highWatermark
-  return isCommitted && !isOutOfRange(partition, requested) && !divergence(partition, requested)
-}
-
-interface RackClient {
-  readonly image: MetadataImage
-  readonly listener: string
-  readonly rack: string
-  readonly fetchOffset: number
-}
-
-/**
- * Selects a consumer's preferred read replica (KIP-392), as Kafka's RackAwareReplicaSelector does: a replica in the consumer's rack, if the
- * leader is in another rack. Returns null if the consumer should keep fetching from this broker.
- */
-function nearerReplica(
-  partition: Pick<Partition, 'image' | 'leaderRole'>,
-  { image, listener, rack, fetchOffset }: RackClient,
-): number | null {
-  const rackOf = (id: number): string | null => image.brokers.get(id)?.rack ?? null
-  if (rackOf(partition.image.leader) === rack) return null
-  const holders = partition.leaderRole?.followersWith(fetchOffset) ?? []
-  return holders.find((id) => rackOf(id) === rack && isOnline(image, id, listener)) ?? null
-}
-
-/** An epoch that is not in the log is also treated as out of range, because the point of divergence cannot be found. */
-function isOutOfRange(partition: Partition, requested: FetchPartition): boolean {
-  const { lastFetchedEpoch, fetchOffset } = requested
-  if (fetchOffset < partition.logStartOffset || fetchOffset > partition.logEndOffset) return true
-  return lastFetchedEpoch >= 0 && endOfEpoch(partition, lastFetchedEpoch) === null
-}
-
-function endOfEpoch(partition: Partition, epoch: number): { epoch: number; endOffset: number } | null {
-  return partition.log.leaderEpochs.endOffsetFor(epoch, partition.logEndOffset)
-}
-
-/** If the reader's history diverges from the log, returns the last common epoch and offset (KIP-320). */
-function divergence(partition: Partition, requested: FetchPartition): { epoch: number; endOffset: number } | null {
-  if (requested.lastFetchedEpoch < 0) return null
-  const end = endOfEpoch(partition, requested.lastFetchedEpoch)
-  if (end === null || (end.epoch === requested.lastFetchedEpoch && end.endOffset >= requested.fetchOffset)) return null
-  return end
-}
-
-export type FetchResponse = ResponseInputOf<typeof Fetch>
-
-type PartitionResponse = Draft<FetchResponse['responses'][number]['partitions'][number]>
-
-export interface PartitionResult {
-  readonly target: SessionPartition
-  readonly partition: Partition | null
-  readonly response: PartitionResponse
-  readonly lease: FetchLease
-}
-
-/** The errors for partitions that exist but are not open on this broker. */
-const NOT_LOCAL_ERRORS = new Set((['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR'] as const).map(errorCode))
-
-export function isFound({ partition, response }: PartitionResult): boolean {
-  return partition !== null || NOT_LOCAL_ERRORS.has(response.errorCode)
-}
-
-/** Whether this result requires an immediate response. */
-export function isUrgent({ response }: PartitionResult): boolean {
-  const { errorCode, divergingEpoch, preferredReadReplica } = response
-  return errorCode !== 0 || divergingEpoch !== undefined || preferredReadReplica !== undefined
-}
-
-/** Whether the result has records. Also true if the records were skipped because no memory was free. */
-export function hasRecords({ lease }: PartitionResult): boolean {
-  return lease.bytes > 0 || lease.kind === 'skipped'
-}
-
-/** Whether an incremental response has to include the partition. */
-export function mustInclude(result: PartitionResult): boolean {
-  const { target, response, lease } = result
-  return (
-    lease.bytes > 0 ||
-    isUrgent(result) ||
-    response.highWatermark !== target.highWatermark ||
-    response.logStartOffset !== target.logStartOffset
-  )
-}
-
-function failedResult(
-  target: SessionPartition,
-  partition: Partition | null,
-  error: ErrorName,
-  { partition: partitionIndex }: FetchPartition,
-): PartitionResult {
-  const response: PartitionResponse = {
-    partitionIndex,
-    errorCode: errorCode(error),
-    highWatermark: -1,
-    lastStableOffset: -1,
-    logStartOffset: -1,
-    // As in Kafka, this field is null if the partition was found, even if the result is an error.
-    abortedTransactions: partition === null ? [] : null,
-    records: [],
-  }
-  return { target, partition, response, lease: noRecords('end') }
-}
-
-/** Returns the result without its records. The caller must release the lease. */
-export function withoutRecords(result: PartitionResult): PartitionResult {
-  if (result.lease.bytes === 0) return result
-  return { ...result, response: { ...result.response, records: [] }, lease: noRecords('skipped') }
-}
-
-/** Groups the responses for the given partitions, which are in the same order. */
-export function groupByTopic(
-  targets: readonly SessionPartition[],
-  responses: readonly PartitionResponse[],
-): FetchResponse['responses'] {
-  const topics = new Map<string, { topic: string; topicId: string; partitions: PartitionResponse[] }>()
-  for (let index = 0; index < targets.length; index++) {
-    const { topicName: topic, topicId } = targets[index]!.requested
-    const group = topics.get(topic || topicId)
-    if (group) group.partitions.push(responses[index]!)
-    else topics.set(topic || topicId, { topic, topicId, partitions: [responses[index]!] })
-  }
-  return [...topics.values()]
 }

@@ -13,6 +13,14 @@ import type { Partitions } from '../../partition/partitions.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 import type { RequestContext } from '../request/handler.ts'
 
+/** The first version of both Produce and Fetch that identifies topics by id (KIP-516). */
+const TOPIC_IDS_FROM = 13
+
+/** Whether a Produce or Fetch request identifies its topics by id instead of by name. */
+export function usesTopicIds({ apiVersion }: RequestContext): boolean {
+  return apiVersion >= TOPIC_IDS_FROM
+}
+
 /** Returns the topic, or an error if it does not exist. With `byId`, the request identifies topics by id. */
 export function resolveTopic(
   image: MetadataImage,

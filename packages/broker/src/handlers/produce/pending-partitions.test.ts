@@ -64,7 +64,7 @@ test('a produce to an unknown topic refreshes the metadata first, because the lo
   const coming = new PendingPartitions(parts)
   const requested = { name: 'none', topicId: '', byId: false, index: 0, acks: 1 }
   lookups = 0
-  const all = Promise.all(Array.from({ length: 50 }, () => coming.arrivalOf(requested, 1)))
+  const all = Promise.all(Array.from({ length: 50 }, () => coming.whenUsable(requested, 1)))
   await time.run(100)
   await all
   assert.equal(lookups, 2, 'batches that arrive during a query share the next query')
@@ -76,12 +76,12 @@ test('batches waiting for a metadata refresh use bounded memory, and wait at mos
   const { time } = fixture.log
   const coming = new PendingPartitions({ ...fixture.parts, newestImage: () => new Promise(() => {}) })
   const requested = { name: 'none', topicId: '', byId: false, index: 0, acks: 1 }
-  const waiting = [coming.arrivalOf(requested, 33_000_000), coming.arrivalOf(requested, 1000)]
+  const waiting = [coming.whenUsable(requested, 33_000_000), coming.whenUsable(requested, 1000)]
   assert.ok(waiting.every((arrival) => arrival !== null))
-  assert.equal(coming.arrivalOf(requested, 1_000_000), null)
+  assert.equal(coming.whenUsable(requested, 1_000_000), null)
   await time.run(1000)
   await Promise.all(waiting)
-  assert.notEqual(coming.arrivalOf(requested, 1_000_000), null)
+  assert.notEqual(coming.whenUsable(requested, 1_000_000), null)
 })
 
 test('a failed batch keeps its own error while another batch of the same request waits for its partition', async () => {

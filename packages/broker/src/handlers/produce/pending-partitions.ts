@@ -53,10 +53,12 @@ export class PendingPartitions {
    * broker, or is known not to become available. The wait lasts at most a second, unless the partition `holdsBatches`.
    * Returns null if the batch should not wait.
    */
-  arrivalOf(requested: RequestedPartition, bytes: number): Promise<void> | null {
+  whenUsable(requested: RequestedPartition, bytes: number): Promise<void> | null {
     if (this.#waitingBytes + bytes > WAITING_BYTES_MAX) return null
-    const mayCome = this.#isUnknown(requested) ? hasOthers(this.#parts.image()) : this.#isOpening(requested)
-    return mayCome || this.#isHeld(requested) ? this.#wait(requested, bytes) : null
+    const mayBecomeUsable = this.#isUnknown(requested)
+      ? hasOtherBrokers(this.#parts.image())
+      : this.#isOpening(requested)
+    return mayBecomeUsable || this.#isHeld(requested) ? this.#wait(requested, bytes) : null
   }
 
   async #wait(requested: RequestedPartition, bytes: number): Promise<void> {
@@ -129,6 +131,6 @@ export function holdsBatches(partition: Partition, { acks }: RequestedPartition)
 }
 
 /** Whether the cluster has other brokers. If not, a topic that is missing from the local metadata cannot exist. */
-function hasOthers({ brokers }: MetadataImage): boolean {
+function hasOtherBrokers({ brokers }: MetadataImage): boolean {
   return brokers.size > 1
 }
