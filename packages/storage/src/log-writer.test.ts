@@ -18,6 +18,27 @@ test('flush.ms triggers an fsync even if no caller is waiting, and does not leak
   assert.equal(fixture.time.pendingTimers, 0)
 })
 
+test('a failed log cancels the timer of flush.ms', async () => {
+  const fixture = new LogFixture({ settings: { flushMs: 500 } })
+  const log = await fixture.open()
+  fixture.append(log)
+  await fixture.time.settle()
+  const before = fixture.time.pendingTimers
+  log.takeOffline(new Error('The disk has failed'))
+  assert.equal(fixture.time.pendingTimers, before - 1)
+})
+
+test('flush.messages requires no fsync on behalf of truncated records', async () => {
+  const fixture = new LogFixture({ settings: { flushMessages: 3 } })
+  const log = await fixture.open()
+  for (const count of [1, 4]) fixture.append(log, { count })
+  await fixture.finished(log.whenWritten())
+  await fixture.finished(log.changes.truncateTo(1))
+  fixture.append(log)
+  await fixture.finished(log.whenWritten())
+  assert.deepEqual([log.releasedOffset, log.syncedOffset], [2, 1])
+})
+
 test('batches written with write.caching are fsynced when the setting is disabled', async () => {
   const fixture = new LogFixture({ settings: { writeCaching: true } })
   const log = await fixture.open()

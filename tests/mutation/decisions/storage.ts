@@ -54,6 +54,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
         'A failed log begins no round, and a due round stays due.',
       ],
       ['this.#state.failure === null → true', 'A failed log begins no round.'],
+      ['this.#pending.clear() → ;', 'A closed log writes nothing, so this only frees memory.'],
       [
         'this.#flushedOffset >= offset → false',
         'The log is then flushed: no journal round has ended since the last fsync of the segment.',
