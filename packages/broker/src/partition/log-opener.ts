@@ -103,7 +103,7 @@ export interface LogOpenerHost {
 const OPENING_MAX = 32
 
 const LOST_REPLICA_REMEDY =
-  'Its files were removed or damaged, and it will fetch the records from another replica that has them. Check the disk, unless somebody has deleted files'
+  'Its files were removed or damaged, and it will fetch the records from another replica that has them. Check the disk, unless the files were deleted by hand'
 const SOLE_REPLICA_REMEDY =
   'Its files were removed, and it has no other replica. Stop the broker, put them back, and start it. If they are permanently lost, reset the partition to an empty log with "ottla topic alter TOPIC --set unclean.leader.election.enable=true"'
 
