@@ -749,3 +749,10 @@ test('does not warn about a key store that only the HTTP endpoint uses', () => {
   const { ignored } = loadConfig({ overrides: { 'ssl.keystore.location': 'a.p12' }, hasHttps: true })
   assert.deepEqual(ignored, [])
 })
+
+test('a typo in an option is not attributed to the line of the file that has the correct name', () => {
+  const files = [{ name: 'server.properties', text: 'num.partitions=3' }]
+  assert.throws(() => loadConfig({ files, overrides: { 'num.partition': '6' } }), {
+    message: 'Unknown configuration key "num.partition": did you mean "num.partitions"?',
+  })
+})

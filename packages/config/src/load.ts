@@ -98,7 +98,8 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
 
 /** Adds the file name and line number of the first setting that the message names, unless the message already includes them. */
 function placed(problem: string, texts: Texts): string {
-  const names = problem.match(/[a-z][\w-]*(?:\.[\w-]+)*/g) ?? []
+  // The line of a suggested name is not where the typo is.
+  const names = problem.replace(/did you mean .*/, '').match(/[a-z][\w-]*(?:\.[\w-]+)*/g) ?? []
   const where =
     names.map((name) => texts.get(name)?.where).find((source) => source !== undefined && source !== '') ?? ''
   return problem.includes(where) ? problem : `${problem}${where}`
