@@ -36,7 +36,7 @@ test('prints only the totals and exits with code 0 for an intact directory', asy
   for (const path of ['/data', '/data/', '/data/t-0', SEGMENT]) {
     const { code, out, err } = await run(['log', 'verify', '--deep', path], dataDirectory())
     assert.deepEqual([code, err], [0, ''], path)
-    assert.equal(out, '1 segments, 2 batches, 236 B: 0 damaged, 0 to rebuild, 0 notes\n', path)
+    assert.equal(out, '1 segment, 2 batches, 236 B: 0 damaged, 0 to rebuild, 0 notes\n', path)
   }
 })
 

@@ -121,7 +121,7 @@ test('previews and executes a reassignment file, and lists unhealthy partitions'
   const partitions = [{ topic: 'moved', partition: 0, replicas: [2], log_dirs: ['any'] }]
   const file = `\uFEFF${JSON.stringify({ version: 1, partitions }, null, 2).replaceAll('\n', '\r\n')}`
   assert.match(await ottla(['cluster', 'reassign', 'plan.json'], { file }), /moved +0 +1 +2[\s\S]*Nothing was changed/)
-  assert.match(await ottla(['cluster', 'reassign', 'plan.json', '--execute'], { file }), /1 reassignments have started/)
+  assert.match(await ottla(['cluster', 'reassign', 'plan.json', '--execute'], { file }), /1 reassignment has started/)
   await waitUntil(
     'the end of the moves',
     async () => JSON.parse(await ottla(['cluster', 'moves', '--json'])).length === 0,
@@ -258,7 +258,7 @@ test('an admin request whose response was lost is applied once, and reported as 
   assert.match(await lost('user', 'remove', 'unheard'), /can no longer authenticate/)
   const file = JSON.stringify({ partitions: [{ topic: 'unheard', partition: 0, replicas: [1, 2] }] })
   const started = await ottla(['cluster', 'reassign', 'plan.json', '--execute'], { file, dropsResponse: true })
-  assert.match(started, /1 reassignments have started/)
+  assert.match(started, /1 reassignment has started/)
   const deleted = await ottla(['topic', 'delete', 'unheard', 'typo'], { code: 4, dropsResponse: true })
   assert.match(deleted, /^Deleted topic unheard\nottla: Cannot delete topic "typo": it does not exist/)
 })

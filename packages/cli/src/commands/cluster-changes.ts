@@ -41,7 +41,7 @@ export async function elect(
 export function electionText(
   elected: readonly { readonly topic: string; readonly partition: number; readonly replicas?: string }[],
 ): string {
-  const count = `${elected.length} partitions have a new leader.\n`
+  const count = `${elected.length} ${elected.length === 1 ? 'partition has' : 'partitions have'} a new leader.\n`
   const unclean = elected.filter(({ replicas }) => replicas !== undefined)
   if (unclean.length === 0) return count
   const lines = unclean.map(({ topic, partition, replicas }) => `${topic}-${partition}: ${replicas}\n`)

@@ -5,7 +5,7 @@
 import { type Finding, verifyPath } from '@ottla/storage/inspection'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
-import { bytesText, countText } from '../output.ts'
+import { bytesText, countOf, countText } from '../output.ts'
 
 export interface VerifyCommandOptions {
   readonly deep?: boolean
@@ -51,6 +51,6 @@ function text({ severity, file, position, problem, meaning }: Finding): string {
 }
 
 function summary({ segments, batches, bytes, damages, rebuilt, notes }: Record<string, number>): string {
-  const read = `${countText(segments!)} segments, ${countText(batches!)} batches, ${bytesText(bytes!)}`
+  const read = `${countOf(segments!, 'segment')}, ${countText(batches!)} ${batches === 1 ? 'batch' : 'batches'}, ${bytesText(bytes!)}`
   return `${read}: ${damages} damaged, ${rebuilt} to rebuild, ${notes} notes\n`
 }

@@ -68,7 +68,11 @@ export async function executeReassignment(
   const started = steps.filter((step) => !rejected.has(keyOf(step)))
   const there = started.filter(({ from, to }) => from.join() === to.join()).length
   const rest = there === 0 ? '' : `\n${countOf(there, 'partition')} already had the requested replicas.`
-  const outcomeText = `${started.length - there} reassignments have started: ottla cluster moves shows their progress.${rest}`
+  const count = started.length - there
+  const outcomeText =
+    count === 1
+      ? `1 reassignment has started: ottla cluster moves shows its progress.${rest}`
+      : `${count} reassignments have started: ottla cluster moves shows their progress.${rest}`
   await show(context, started, { ...options, summary: outcomeText })
   throwFirst(outcomes.map(({ error }) => error))
 }
@@ -186,7 +190,7 @@ async function cancelAll(
   const cancelled = outcomes.filter(({ error }) => error === null).length
   const ended = errors.filter((error) => error === null).length - cancelled
   const rest = ended === 0 ? '' : `; ${ended} are no longer in progress`
-  await report(`${cancelled} reassignments were cancelled${rest}.\n`)
+  await report(`${cancelled} ${cancelled === 1 ? 'reassignment was' : 'reassignments were'} cancelled${rest}.\n`)
   throwFirst(errors)
 }
 
