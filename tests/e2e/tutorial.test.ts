@@ -1,69 +1,39 @@
 /**
  * Follows docs/start/tutorial.md with real processes: runs each command verbatim, and compares the output with the page. Only the
- * ports and a process ID are replaced. scripts/translations.test.ts checks that the Chinese page has the same blocks.
+ * ports and the process IDs are replaced. scripts/translations.test.ts checks that the Chinese page has the same blocks.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { BrokerProcess } from '../support/broker-process.ts'
-import { manualBlocks } from '../support/manual-blocks.ts'
-import { OTTLA, succeed } from '../support/processes.ts'
-import { TempDirectory } from '../support/temp-directory.ts'
-
-/** The timeout for expected output. It only guards against hangs. */
-const WAIT_MS_MAX = 50_000
-const POLL_INTERVAL_MS = 1_000
+import { ManualPage } from '../support/manual-page.ts'
+import { OTTLA } from '../support/processes.ts'
 
 /** A row of `topic describe`: the partition, then leader, replicas and ISR, then the offsets. */
 const PARTITION_ROW = /^(\d) (\d [\d,]+ [\d,]+)( \d+ \d+)$/
 
-const blocks = manualBlocks().filter(({ page }) => page === 'docs/start/tutorial.md')
-
-function nextBlock(language: 'sh' | 'text'): string {
-  const block = blocks.shift()
-  assert.equal(block?.language, language, `The test expects a block of ${language} at ${block?.place}`)
-  return block.code.trim().replaceAll('npx ottla', OTTLA)
-}
-
-function linesOf(text: string): string[] {
-  return text.split('\n').flatMap((line) => line.trim().replaceAll(/ +/g, ' ') || [])
-}
-
-/** Removes what varies between runs: IDs, the placement of replicas, and the order of partitions (but not the order within a partition). */
-function comparable(text: string): string[] {
+/** Removes the placement of replicas, and the order of partitions (but not the order within a partition). */
+function withoutPlacement(lines: string[]): string[] {
   const partitionOf = (line: string): number => Number(/^partition (\d),/.exec(line)?.[1] ?? -1)
-  return linesOf(text)
-    .map((line) => line.replace(/(?<=^| )[\w-]{22}(?= |$)/, 'ID'))
+  return lines
     .map((line) =>
       line.replace(PARTITION_ROW, (_, id, brokers, end) => `${id} ${brokers.replaceAll(/\d/g, 'N')}${end}`),
     )
     .toSorted((left, right) => partitionOf(left) - partitionOf(right))
 }
 
-/** Polls until the output matches the page's next code block, and returns the output. */
-async function expectOutput(read: () => string | Promise<string>): Promise<string> {
-  const expected = comparable(nextBlock('text'))
-  const deadline = performance.now() + WAIT_MS_MAX
-  for (;;) {
-    const output = await read()
-    if (comparable(output).join('\n') === expected.join('\n')) return output
-    if (performance.now() > deadline) assert.deepEqual(comparable(output), expected)
-    await sleep(POLL_INTERVAL_MS)
-  }
-}
-
-/** Runs the page's next command, which continues until Ctrl+C. */
-function openTerminal(env: Record<string, string>) {
-  const child = spawn('sh', ['-c', `exec ${nextBlock('sh')}`], { env: { ...process.env, ...env } })
+/** Runs a command of the page that continues until Ctrl+C. */
+function openTerminal(page: ManualPage, part: string) {
+  const [command, ...args] = page.commandLine(page.take('sh', part))
+  const child = spawn(command!, args)
   const closed = once(child, 'close')
   let unread = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (unread += chunk))
   return {
-    async expectOutput(): Promise<void> {
-      const { length } = await expectOutput(() => unread)
+    async shows(text: string): Promise<void> {
+      const { length } = await page.shows(text, () => unread)
       unread = unread.slice(length)
     },
     async interrupt(): Promise<void> {
@@ -75,63 +45,69 @@ function openTerminal(env: Record<string, string>) {
   }
 }
 
-test('each command of the tutorial prints what the page shows', async () => {
-  using directory = new TempDirectory('tutorial')
-  const start = `cd ${directory.path} && exec ${nextBlock('sh')} --listen 127.0.0.1:0 --log-format human`
-  await using cluster = BrokerProcess.of(['sh', '-c', start])
-  await cluster.ready()
-  const started = [...cluster.logLines.filter((line) => / pid=\d+$/.test(line)), cluster.output].join('\n')
-  const shown = nextBlock('text')
-  const withoutNumbers = (text: string) => linesOf(text.replaceAll(/^.* process=|(?<=[=:])\d+/gm, ''))
-  assert.deepEqual(withoutNumbers(started), withoutNumbers(shown))
+/** Compares the lines of the start, and returns the process ID of broker 2, to which the page's `kill` commands then refer. */
+async function checkStart(page: ManualPage, cluster: BrokerProcess): Promise<number> {
+  const logged = cluster.logLines.filter((line) => / pid=\d+$/.test(line))
+  const started = [...logged.map((line) => line.replace(/^.* process=/, '… process=')), cluster.output].join('\n')
+  const shown = page.unused.find(({ code }) => code.includes('pid='))!.code
+  const [shownPid, pid] = [shown, started].map((text) => /broker-2 pid=(\d+)/.exec(text)![1]!)
+  for (const signal of ['STOP', 'CONT']) page.substitute(`kill -${signal} ${shownPid}`, `kill -${signal} ${pid}`)
+  page.substitute('127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094', cluster.bootstrap)
+  page.mask((lines) => lines.map((line) => line.replace(/ pid=\d+$/, ' pid=N')))
+  await page.shows('pid=', () => started)
+  const kills = page.unused.filter(({ code }) => code.startsWith('kill'))
+  for (const { code } of kills) assert.ok(code.endsWith(` ${shownPid}\n`), 'The page must signal broker 2')
+  return Number(pid)
+}
 
-  const [shownPid, pid] = [shown, started].map((text) => /broker-2 pid=(\d+)/.exec(text)![1]!) as [string, string]
-  const env = { OTTLA_BOOTSTRAP: cluster.bootstrap.split(',')[0]! }
-  const run = async (command = nextBlock('sh')): Promise<string> => {
-    const script = command.replace(new RegExp(`^(kill \\S+) ${shownPid}$`), `$1 ${pid}`)
-    assert.ok(!script.startsWith('kill') || script.endsWith(` ${pid}`), 'The page must signal broker 2')
-    return (await succeed('sh', ['-c', script], { cwd: directory.path, env })).output.toString()
-  }
-  const runOnce = async () => assert.deepEqual(comparable(await run()), comparable(nextBlock('text')))
-  const runUntilShown = (command = nextBlock('sh')) => expectOutput(() => run(command))
+test('each command of the tutorial prints what the page shows', async () => {
+  using page = new ManualPage('docs/start/tutorial.md')
+  page.substitute('npx ottla', OTTLA)
+  page.mask(withoutPlacement)
+  const start = `${page.take('sh', 'ottla start')} --listen 127.0.0.1:0 --log-format human`
+  await using cluster = BrokerProcess.of(page.commandLine(start))
+  await cluster.ready()
+  const pid = await checkStart(page, cluster)
+  page.env['OTTLA_BOOTSTRAP'] = cluster.bootstrap.split(',')[0]!
 
   // Create a partitioned topic, and check the per-key ordering.
-  await runOnce()
-  await runUntilShown()
-  await run()
-  await runOnce()
+  await page.run('topic create')
+  await page.runUntilShown('topic describe')
+  await page.run('alice:created')
+  await page.run('consume')
 
   // Two group members share the partitions.
-  using first = openTerminal(env)
-  await first.expectOutput()
-  using second = openTerminal(env)
-  await runUntilShown()
-  await run()
-  await first.expectOutput()
-  await second.expectOutput()
+  using first = openTerminal(page, 'client.id=first')
+  await first.shows('alice created')
+  using second = openTerminal(page, 'client.id=second')
+  await page.runUntilShown('group members')
+  await page.run('alice:delivered')
+  await first.shows('alice delivered')
+  await second.shows('max refunded')
 
   // A member leaves.
   await second.interrupt()
-  await runUntilShown()
+  await page.runUntilShown('group describe')
 
   // A broker fails and recovers.
-  await run()
+  await page.run('kill -STOP')
   try {
-    await run()
-    const rows = linesOf(await runUntilShown()).filter((line) => PARTITION_ROW.test(line))
-    for (const [, leader, , isr] of rows.map((row) => row.split(' '))) assert.doesNotMatch(`${leader} ${isr}`, /2/)
-    await first.expectOutput()
-    await run()
+    await page.run('alice:reviewed')
+    const lines = (await page.runUntilShown('topic describe')).split('\n').map((line) => line.trim().split(/ +/))
+    const rows = lines.filter((cells) => PARTITION_ROW.test(cells.join(' ')))
+    for (const [, leader, , isr] of rows) assert.doesNotMatch(`${leader} ${isr}`, /2/)
+    await first.shows('alice reviewed')
+    await page.run('kill -CONT')
   } finally {
     // Resume the paused broker, so that the process is not leaked if the test fails.
-    process.kill(Number(pid), 'SIGCONT')
+    process.kill(pid, 'SIGCONT')
   }
-  await runUntilShown()
+  await page.runUntilShown('topic describe')
 
   await first.interrupt()
   cluster.signal('SIGINT')
   assert.deepEqual(await cluster.exited, { exitCode: 0, signal: null })
-  await run()
-  assert.ok(!existsSync(directory.of('data/tutorial')))
-  assert.deepEqual(blocks, [], 'The page has steps that this test does not follow')
+  await page.run('rm -r')
+  assert.ok(!existsSync(page.directory.of('data/tutorial')))
+  assert.deepEqual(page.unused, [], 'The page has steps that this test does not follow')
 })
