@@ -32,7 +32,8 @@ function commandsOf(markdown: string): string[][] {
     Array.from(line.matchAll(/(?<![\w@.-])ottla +(?=[a-z-])/g)).flatMap(({ index, 0: name }) => {
       const tokens: string[] = line.slice(index + name.length).match(TOKEN) ?? []
       const end = tokens.findIndex((token) => /^["'|;&<>()#]$/.test(token))
-      const words = end < 0 ? tokens : tokens.slice(0, end)
+      // In the output that a page shows, a command may end a sentence.
+      const words = (end < 0 ? tokens : tokens.slice(0, end)).map((word) => word.replace(/(?<=\w)\.$/, ''))
       const isCommand = COMMAND_POSITION.test(line.slice(0, index)) || childOf(PROGRAM, words[0]!) !== undefined
       return isCommand ? [words] : []
     }),

@@ -144,6 +144,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
   // Compatibility tests need other programs (tests/support/debian.ts) or the npm registry.
   compat: [
     { files: ['tests/compat/groups/groups'], cores: 1.2 },
+    { files: ['tests/compat/runbooks/runbooks'] },
     { files: ['tests/chaos/etcd/cluster-faults'], cores: 0.4 },
     { files: ['tests/compat/models/models'] },
     { name: 'etcd: store', files: within('tests/chaos/etcd', 'accounts', 'faults', 'store', 'went-back'), cores: 0.3 },
@@ -225,6 +226,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { files: ['tests/chaos/upgrade/after-crash'], cores: 0.7 },
     { files: ['tests/compat/released-programs', 'tests/chaos/upgrade/streams-state'] },
     { files: ['tests/compat/released-queues'], cores: 0.4 },
+    { files: ['tests/compat/runbooks/releases'] },
     { files: ['tests/compat/transactions/kills', 'tests/chaos/secured/secured'], cores: 0.8 },
   ],
 }

@@ -1,0 +1,170 @@
+/** The runbooks that need only standalone brokers. */
+import { globSync, readFileSync, writeFileSync } from 'node:fs'
+import { setUserCredential } from '@ottla/client/admin'
+import type { ManualPage } from '../../support/manual-page.ts'
+import { waitUntil } from '../../support/wait-until.ts'
+import {
+  AUTHORIZER,
+  bucketSettings,
+  createTopic,
+  maskEach,
+  produce,
+  SEGMENT_RECORD,
+  startAsShown,
+  startBroker,
+  untilLogged,
+  untilUploaded,
+  withClient,
+} from './states.ts'
+
+const DAY_MS = 86_400_000
+const THREE_RECORDS = ['created', 'paid', 'shipped'].map((value) => ({ partition: 0, value }))
+
+export async function apply(page: ManualPage): Promise<void> {
+  await using broker = await startBroker(page, { settings: [AUTHORIZER, 'super.users=User:ANONYMOUS'] })
+  const admin = { user: 'admin', password: 'secret-a', mechanism: 'SCRAM-SHA-256' } as const
+  await withClient(broker, (client) => setUserCredential(client, admin))
+  await createTopic(broker, { name: 'scratch' })
+  page.directory.write('cluster.yaml', [page.take('yaml', 'topics:')])
+  page.directory.write('billing.txt', ['secret-b'])
+  page.env['SHOP_PASSWORD'] = 'secret-s'
+  for (const part of ['ottla apply', '--execute', '--prune']) await page.run(part)
+}
+
+export async function quotas(page: ManualPage): Promise<void> {
+  await using _broker = await startBroker(page)
+  for (const part of ['--produce 10MB', '--every-user', 'quota list', '--fetch none']) await page.run(part)
+}
+
+export async function commandLine(page: ManualPage): Promise<void> {
+  await using broker = await startBroker(page)
+  page.substitute('/var/lib/ottla', page.directory.of('data'))
+  await page.run('topic create')
+  await page.run('consume')
+  await broker.stop()
+  await page.run('log verify')
+  maskEach(page, /(?<=crc: )\d+/g)
+  await page.run('log dump')
+  const [segment] = globSync(page.directory.of('data/orders-0/*.log'))
+  writeFileSync(segment!, readFileSync(segment!, 'latin1').replace('paid', 'void'), 'latin1')
+  await page.run('log verify', { exitCode: 1 })
+}
+
+export async function configuration(page: ManualPage): Promise<void> {
+  page.substitute('PLAINTEXT://127.0.0.1:9092', 'PLAINTEXT://127.0.0.1:0')
+  page.directory.write('server.properties', [page.take('properties', 'num.partitions')])
+  await page.run('num.partition=6', { exitCode: 2 })
+  await using broker = await startAsShown(page, 'num.partitions=6')
+  page.substitute('127.0.0.1:9092', broker.bootstrap)
+  await page.shows('ready', () => broker.output)
+  await createTopic(broker, { name: 'orders' })
+  await page.run('produce.validation')
+  await page.run('broker alter')
+}
+
+export async function storage(page: ManualPage): Promise<void> {
+  await using broker = await startBroker(page)
+  page.substitute('/var/lib/ottla', page.directory.of('data'))
+  await createTopic(broker, { name: 'orders' }, THREE_RECORDS)
+  for (const part of ['broker disks', 'retention.ms', 'retention.time.basis', 'cleanup.policy']) await page.run(part)
+}
+
+export async function schemaRegistry(page: ManualPage): Promise<void> {
+  await using broker = await startBroker(page, { settings: ['transaction.state.log.num.partitions=1'] })
+  page.substitute('http://127.0.0.1:9092', `http://${broker.bootstrap}`)
+  // A registry is equal to itself, as it is to the old one after a migration.
+  page.substitute('http://old-registry:8081', `http://${broker.bootstrap}/registry`)
+  page.directory.write('old.properties', [])
+  page.directory.write('.curlrc', ['silent', 'noproxy = "*"'])
+  for (const part of ['--json', 'latest', 'schema compatibility', 'schema.validation']) await page.run(part)
+  await page.run('no schema id', { exitCode: 1 })
+  await page.run('schema compare')
+}
+
+export async function security(page: ManualPage): Promise<void> {
+  page.substitute('DNS:kafka1', 'IP:127.0.0.1')
+  page.substitute('listeners=SSL://:9093 advertised.listeners=SSL://kafka1:9093', 'listeners=SSL://127.0.0.1:0')
+  page.substitute(
+    'listeners=SASL_SSL://:9093\nadvertised.listeners=SASL_SSL://kafka1:9093',
+    'listeners=SASL_SSL://127.0.0.1:0',
+  )
+  await page.shell(page.take('sh', 'CN=our-ca'))
+  await using encrypted = await startAsShown(page, 'ottla start')
+  page.substitute('kafka1:9093', encrypted.bootstrap)
+  page.substitute('kafka1      9093', `127.0.0.1  ${encrypted.port}`)
+  await page.shows('ready', () => encrypted.output)
+  await page.run('client.properties')
+  await page.shell('ottla topic create orders --command-config client.properties')
+  await encrypted.stop()
+
+  page.directory.write('server.properties', [page.take('properties', 'super.users')])
+  await page.run('> admin.scram')
+  await using _authenticating = await startAsShown(page, '--add-scram')
+  const admin = page.take('properties', 'username="admin"')
+  page.env['OTTLA_COMMAND_CONFIG'] = page.directory.write('admin.properties', [admin])
+  page.directory.write('carol.properties', [admin.replace('"admin"', '"carol"')])
+  page.directory.write('password.txt', ['secret-c'])
+  for (const part of ['user set', 'User:alice', 'User:carol', 'acl list']) await page.run(part)
+  await page.run('carol.properties', { exitCode: 6 })
+  await page.run('acl remove')
+  await page.run('user remove')
+}
+
+export async function migration(page: ManualPage): Promise<void> {
+  const settings = [
+    'listeners=SASL_PLAINTEXT://127.0.0.1:0',
+    'inter.broker.listener.name=SASL_PLAINTEXT',
+    'sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256',
+    'listener.name.sasl_plaintext.plain.sasl.jaas.config=PlainLoginModule required user_admin="secret" user_link="secret";',
+    AUTHORIZER,
+    'super.users=User:admin',
+  ]
+  await using target = await startBroker(page, { data: 'new', settings })
+  await using source = await startBroker(page, { data: 'old', settings })
+  page.substitute('kafka1:9092', source.bootstrap)
+  page.substitute('new:9092', target.bootstrap)
+  for (const [file, user] of Object.entries({ old: 'admin', new: 'admin', link: 'link' })) {
+    const jaas = `sasl.jaas.config=PlainLoginModule required username="${user}" password="secret";`
+    page.directory.write(`${file}.properties`, ['security.protocol=SASL_PLAINTEXT', 'sasl.mechanism=PLAIN', jaas])
+  }
+  page.directory.write('shop.password', ['secret-s'])
+  await page.shell(`
+    export OTTLA_COMMAND_CONFIG=old.properties
+    ottla topic create orders payments shop-totals
+    printf '%s\\n' created paid shipped | ottla produce orders
+    ottla group reset-offsets shop --topic orders --to 2 --execute`)
+  // The mirrors are promoted concurrently.
+  page.mask((lines) => (lines.every((line) => line.startsWith('Promoted ')) ? lines.toSorted() : lines))
+  for (const part of ['acl add', 'link create', 'user set']) await page.run(part)
+  await page.runUntilShown('link describe')
+  for (const part of ['link promote', 'link verify', 'topic export', 'reset-offsets']) await page.run(part)
+}
+
+export async function tieredStorage(page: ManualPage): Promise<void> {
+  const settings = [...bucketSettings(page), 'log.initial.task.delay.ms=0', 'log.retention.check.interval.ms=200']
+  await using broker = await startBroker(page, { settings })
+  await page.run('topic create')
+  const old = { ...SEGMENT_RECORD, timestampMs: Date.now() - DAY_MS }
+  await produce(broker, 'orders', [old, old, old, SEGMENT_RECORD, SEGMENT_RECORD])
+  await untilUploaded(page, 4)
+  await waitUntil('the local retention', () => globSync(page.directory.of('data/orders-0/*.log')).length === 2)
+  await page.runUntilShown('topic describe')
+  await broker.stop()
+
+  await using mistyped = await startBroker(page, { settings: bucketSettings(page, 'kafak') })
+  const { message } = await untilLogged(mistyped, 'object-store.wrong-location')
+  await page.shows('kafak', () => message!)
+  await mistyped.stop()
+
+  await page.shell('ottla bucket rebuild "$OBJECT_STORE" --topic orders --partition 0 --discard-from 3')
+  maskEach(page, /[\w-]{22}(?=\.quarantine)/g)
+  await page.run('bucket quarantine')
+  page.env['KEY'] = JSON.parse(await page.shell('ottla bucket quarantine "$OBJECT_STORE" --json'))[0].key
+  await using _corrected = await startBroker(page, { settings })
+  await page.run('bucket restore')
+}
+
+export async function disklessTopics(page: ManualPage): Promise<void> {
+  await using _broker = await startBroker(page, { settings: bucketSettings(page) })
+  await page.run('diskless.enable')
+}
