@@ -9,6 +9,7 @@ import { latencyRows } from './rows/latency-rows.ts'
 import { natsRows } from './rows/nats-rows.ts'
 import { raceRows } from './rows/race-rows.ts'
 import { readRows } from './rows/read-rows.ts'
+import { sizingRows } from './rows/sizing-rows.ts'
 import { writeRows } from './rows/write-rows.ts'
 import type { Field } from './systems/field.ts'
 
@@ -26,6 +27,7 @@ const GROUPS = [
   latencyRows,
   footprintRows,
   clusterRows,
+  sizingRows,
   floorRows,
   natsRows,
   raceRows,

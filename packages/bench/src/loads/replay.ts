@@ -11,6 +11,7 @@ export interface Produce extends Batches {
   readonly depth?: number
   /** The number of requests of each connection. */
   readonly requests: number
+  readonly usesTls?: boolean
 }
 
 export interface Read {
@@ -54,6 +55,7 @@ export function prepareProduce(
     depth,
     '-n',
     requests,
+    ...(load.usesTls === true ? ['-s'] : []),
   ]
   return async (): Promise<{ requests: number; seconds: number }> => {
     const result = await bench.generate('replay', argv)

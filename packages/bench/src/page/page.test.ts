@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { REPOSITORY } from '../../../../tests/support/processes.ts'
 import { allRows, selectRows } from '../plan.ts'
 import type { Results } from '../results.ts'
-import { COMPILERS, groupOf, KAFKA, RELEASE } from '../row.ts'
+import { COMPILERS, GENERATOR, groupOf, KAFKA, RELEASE } from '../row.ts'
 import { fieldOf } from '../systems/field.ts'
 import { Workbench } from '../workbench.ts'
 import { fillPage, PAGES } from './page.ts'
@@ -77,11 +77,34 @@ test('a block that lacks the samples of one row stays as it is, and so does the 
   assert.deepEqual(fillPage(text, { results, rows }), { text, unchanged: ['footprint', 'summary'] })
 })
 
+test('the sizing page turns CPU times into limits, and these into brokers with headroom for a lost host', () => {
+  const results = completeResults()
+  const set = (row: string, name: string, sample: Record<string, number>) =>
+    results.rows[row]!.find((entry) => entry.name === name)!.samples.splice(0, 2, sample)
+  set('sizing: 16 KB batches, three replicas', 'Ottla', { 'leader s/GB': 5, 'follower s/GB': 2 })
+  set('sizing: 16 KB batches, three replicas', 'with TLS', { 'leader s/GB': 10, 'follower s/GB': 4 })
+  set('read: TLS backlog, 5 readers', 'Ottla', { 'CPU s/GB': 2 })
+  set('sizing: single records, one replica', 'Ottla', { 'CPU µs/request': 40 })
+  set('cores: four brokers, batches of 1 KB, synced', 'Ottla', { 'CPU s/GB': 30 })
+  set('cores: four brokers, batches of 1 KB, synced', 'one broker', { 'CPU s/GB': 20 })
+  set('cores: two brokers, single records, cached', 'Ottla', { 'requests/s': 180, [GENERATOR]: 0.25 })
+  set('cores: two brokers, single records, cached', 'one broker', { 'requests/s': 100 })
+  const { text } = fillPage(readmes.at(-1)!, { results, rows })
+  for (const expected of [
+    /two followers \| 200 MB\/s \| 100 MB\/s \|/,
+    /one replica \| 25,000 requests\/s \|/,
+    /four brokers need \*\*1.5 times/,
+    /reach \*\*1.8 times.*\s+20 % of the CPU time/,
+    /100 % busy \| 20.0 \|\n.* \| 34 \|\n.* \| \*\*7\*\* \|\n.* \| \*\*42\*\* \|/,
+  ])
+    assert.match(text, expected)
+})
+
 test('rows have distinct names, and each comparison of brokers has the last release', () => {
   const all = allRows(field)
   assert.equal(new Set(all.map(({ name }) => name)).size, all.length)
   const without = all.filter(({ contenders }) => !contenders.some(({ name }) => name === RELEASE))
-  assert.deepEqual([...new Set(without.map(groupOf))], ['checksum', 'race'])
+  assert.deepEqual([...new Set(without.map(groupOf))], ['checksum', 'sizing', 'race'])
 })
 
 test('a selection can leave out contenders, but never the first', () => {

@@ -6,11 +6,12 @@ import { figureOf } from '../comparison.ts'
 import type { Results } from '../results.ts'
 import { groupOf, KAFKA, OTTLA, type Row } from '../row.ts'
 import { comparisonTable, markdownTable, numberText } from '../tables.ts'
+import { SIZING_BLOCKS } from './sizing.ts'
 
 export type PageRow = Pick<Row, 'name' | 'shown'>
 
 /** The pages with generated blocks, relative to the repository. */
-export const PAGES = ['packages/bench/results.md', 'README.md', 'README.zh-CN.md']
+export const PAGES = ['packages/bench/results.md', 'README.md', 'README.zh-CN.md', 'docs/operate/performance.md']
 
 const BLOCK = /^(<!-- bench (\S+) -->\n)[\s\S]*?^(?=<!-- end -->$)/gm
 const PRODUCER_TEST = 'write: producer test, 1 KB, 6 partitions, both defaults'
@@ -62,6 +63,7 @@ export function fillPage(
 function contentOf(name: string, { results, rows }: { results: Results; rows: readonly PageRow[] }): string | null {
   if (name === 'setup') return setupList(results)
   if (name === 'summary' || name === 'summary-zh') return summaryTable(results, name === 'summary-zh')
+  if (Object.hasOwn(SIZING_BLOCKS, name)) return SIZING_BLOCKS[name]!(results)
   const own = rows.filter((row) => row.shown !== undefined && groupOf(row) === name)
   if (own.length === 0) throw new Error(`Cannot fill the block "${name}": no group has this name`)
   if (!own.every((row) => results.rows[row.name]?.[0]?.samples.length)) return null

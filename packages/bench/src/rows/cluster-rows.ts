@@ -1,10 +1,13 @@
-/** Several brokers on one machine (`ottla start --brokers N`): the cost of replication, and the gain of a second broker. */
-import { type Produce, prepareProduce } from '../loads/replay.ts'
-import type { Contender, Row } from '../row.ts'
+/** Several brokers on one machine (`ottla start --brokers N`): the cost of replication, the gain of a second broker, and the cost of more brokers. */
+import { bytesOf, type Produce, prepareProduce } from '../loads/replay.ts'
+import { type Contender, GENERATOR, type Row } from '../row.ts'
 import type { Field } from '../systems/field.ts'
 import type { Durability, System } from '../systems/system.ts'
 import { createTopic } from '../systems/topics.ts'
 import type { Workbench } from '../workbench.ts'
+
+/** The name of the contender with which the rows of `cores` compare. */
+export const ONE_BROKER = 'one broker'
 
 interface Cluster {
   readonly brokers: number
@@ -12,6 +15,8 @@ interface Cluster {
   readonly durability: Durability
   /** Its requests are divided among the brokers. */
   readonly load: Produce
+  /** Whether the work is counted in bytes, because the contenders send the same records in different requests. */
+  readonly countsBytes?: boolean
 }
 
 const REPLICATED: Cluster = {
@@ -25,14 +30,23 @@ const TWO_BROKERS: Cluster = {
   replicas: 1,
   durability: 'cached',
   // Deep pipelining batches the requests and responses, so the generator takes little from the shared cores.
-  load: { partitions: 1, records: 1, valueBytes: 100, connections: 8, depth: 50, requests: 8000 },
+  load: { partitions: 1, records: 1, valueBytes: 100, connections: 8, depth: 50, requests: 16_000 },
 }
+/** Producers whose keys spread their records over twelve partitions. Each request has the batches of the partitions that its broker leads. */
+const FOUR_BROKERS: Cluster = {
+  brokers: 4,
+  replicas: 1,
+  durability: 'synced',
+  load: { partitions: 3, records: 10, valueBytes: 100, connections: 4, depth: 1, requests: 3200 },
+  countsBytes: true,
+}
+const ALL_ON_ONE_BROKER = { brokers: 1, load: { ...FOUR_BROKERS.load, partitions: 12, requests: 800 } }
 
 export function clusterRows({ bench, ottla, release }: Field): Row[] {
   const row = (name: string, cluster: Cluster, [variant, change]: [string, Partial<Cluster>]): Row => ({
     name,
     warmUp: 'flat',
-    shown: ['requests/s', 'CPU µs/request'],
+    shown: cluster.countsBytes === true ? ['CPU s/GB'] : ['requests/s', 'CPU µs/request'],
     contenders: [
       contenderOf(bench, ottla, cluster),
       contenderOf(bench, release, cluster),
@@ -41,12 +55,17 @@ export function clusterRows({ bench, ottla, release }: Field): Row[] {
   })
   return [
     row('replicated: three brokers, small batches, synced', REPLICATED, ['one replica', { replicas: 1 }]),
-    row('cores: two brokers, single records, cached', TWO_BROKERS, ['one broker', { brokers: 1 }]),
+    {
+      ...row('cores: two brokers, single records, cached', TWO_BROKERS, [ONE_BROKER, { brokers: 1 }]),
+      shown: ['requests/s', 'CPU µs/request', GENERATOR],
+    },
+    row('cores: four brokers, batches of 1 KB, synced', FOUR_BROKERS, [ONE_BROKER, ALL_ON_ONE_BROKER]),
   ]
 }
 
 /** Each broker leads one topic, and has its own generator. */
-function contenderOf(bench: Workbench, system: System, { brokers, replicas, durability, load }: Cluster): Contender {
+function contenderOf(bench: Workbench, system: System, shape: Cluster): Contender {
+  const { brokers, replicas, durability, load, countsBytes = false } = shape
   const open: Contender['open'] = async (stack) => {
     const cluster = stack.use(await system.start({ brokers }))
     const loads = cluster.bootstrap.split(',').map(async (address, first) => {
@@ -66,7 +85,8 @@ function contenderOf(bench: Workbench, system: System, { brokers, replicas, dura
       await bench.sync()
       return await bench.meter(cluster.pids, async () => {
         const done = await Promise.all(generators.map((produce) => produce()))
-        return { requests: done.reduce((sum, { requests }) => sum + requests, 0) }
+        const requests = done.reduce((sum, one) => sum + one.requests, 0)
+        return countsBytes ? { bytes: bytesOf({ ...load, connections: 1, requests }) } : { requests }
       })
     }
   }

@@ -8,7 +8,7 @@ import { OTTLA, type RELEASE } from '../row.ts'
 import type { Workbench } from '../workbench.ts'
 import { installClone, installLastRelease } from './packed.ts'
 import { COMMON_SETTINGS, type LiveBroker, type StartOptions, type System } from './system.ts'
-import { tlsSettings } from './tls.ts'
+import { interBrokerTlsSettings, tlsSettings } from './tls.ts'
 
 const HOST = '127.0.0.1'
 const STOP_MS_MAX = 120_000
@@ -48,11 +48,15 @@ async function start(
   const secured = isComplete
     ? { ...(await tlsSettings(bench)), listeners: `PLAINTEXT://${HOST}:0,SSL://${tlsAddress}` }
     : {}
+  const interBroker = options.replicatesOverTls === true ? await interBrokerTlsSettings(bench) : {}
   const args = [
     ...['--log-level', 'warn'],
     ...(isComplete ? ['--http', `${HOST}:0`] : []),
     ...(brokers === 1 ? [] : ['--brokers', `${brokers}`]),
-    ...Object.entries({ ...COMMON_SETTINGS, ...secured }).flatMap(([key, value]) => ['--set', `${key}=${value}`]),
+    ...Object.entries({ ...COMMON_SETTINGS, ...secured, ...interBroker }).flatMap(([key, value]) => [
+      '--set',
+      `${key}=${value}`,
+    ]),
   ]
   const startedMs = systemClock.monotonicMs()
   const broker = await BrokerProcess.start({

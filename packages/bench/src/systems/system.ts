@@ -14,6 +14,8 @@ export interface StartOptions {
   readonly isComplete?: boolean
   /** The number of Ottla's brokers, each in a process of its own. Default: 1. */
   readonly brokers?: number
+  /** Whether Ottla's brokers connect to each other through the TLS listener. It needs `isComplete`. */
+  readonly replicatesOverTls?: boolean
 }
 
 export interface System {
@@ -31,7 +33,7 @@ export interface LiveBroker extends AsyncDisposable {
   readonly pids: readonly number[]
   /** HOST:PORT of each broker, in the order of their ids, separated by commas. */
   readonly bootstrap: string
-  /** HOST:PORT of the TLS listener; null without one. */
+  /** HOST:PORT of the first broker's TLS listener; null without one. */
   readonly tlsAddress: string | null
   /** The URL of Ottla's metrics and console; null without them. */
   readonly httpUrl: string | null
