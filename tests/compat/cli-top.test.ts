@@ -34,6 +34,8 @@ test('without a terminal, ottla top prints one snapshot, which shows consumer gr
       ['quiet', 0],
     ],
   )
+  const [{ utilization }] = JSON.parse(await ottla(['top', 'brokers', '--json']))
+  assert.ok(typeof utilization === 'number' && utilization >= 0 && utilization <= 1, `${utilization}`)
   assert.match(await ottla(['top', 'elsewhere'], { code: 2 }), /overview, topics, groups, brokers/)
 })
 

@@ -487,6 +487,31 @@ describe('the console', available, () => {
     }
   })
 
+  test('brokers are listed below their hosts, with a host that is down and a broker that is near its limit', async () => {
+    const page = await console.open('/topics')
+    await page.route(/api\/v1\/cluster$/, async (route) => {
+      const response = await route.fetch()
+      const cluster = await response.json()
+      const brokers = [0.25, 0.93].map((utilization, at) => ({ ...cluster.brokers[0], id: 11 + at, utilization }))
+      const totals = { leaders: 0, replicas: 0, logBytes: null, disks: [] }
+      const hosts = [
+        { name: 'kafka2', brokers: [7, 8], down: [7, 8], ...totals, utilization: null },
+        { name: 'kafka1', brokers: [11, 12], down: [], ...totals, utilization: 0.93 },
+      ]
+      const missing = { severity: 'error', code: 'brokers-missing', values: { broker: '7, 8' }, page: '/brokers' }
+      await route.fulfill({ response, json: { ...cluster, brokers, hosts, problems: [missing] } })
+    })
+    await open(page, '/brokers')
+    await page.getByRole('row', { name: /kafka2 Host is down 2 brokers/ }).waitFor()
+    await page.getByRole('row', { name: /Broker 11 Running \S+ 25%/ }).waitFor()
+    await page.getByRole('row', { name: /Broker 12 Running .*Near its limit.*93%/ }).waitFor()
+    assert.deepEqual(await page.locator('tbody td:first-child').allTextContents(), [
+      ...['kafka2', 'Broker 7', 'Broker 8'],
+      ...['kafka1', 'Broker 11', 'Broker 12'],
+    ])
+    await page.context().close()
+  })
+
   test('an unresponsive broker is still listed', async () => {
     const page = await console.open('/topics')
     await page.route(/api\/v1\/cluster$/, async (route) => {

@@ -4,7 +4,7 @@ import { systemRandom } from '@ottla/base'
 import { MemoryDisk, NodeDisk } from '@ottla/base/disk'
 import { NodeLogger } from '@ottla/base/logging'
 import { listenAddress, NodeNetwork } from '@ottla/base/network'
-import { bootId, memoryBytesMax, openFilesMax } from '@ottla/base/process'
+import { bootId, eventLoopBusyMs, memoryBytesMax, openFilesMax } from '@ottla/base/process'
 import { openNodeFileSender } from '@ottla/base/sending'
 import { EventLoopThreads, NodeThreads, nodeBackgroundThreads, type Threads } from '@ottla/base/threads'
 import { systemClock, systemTimers } from '@ottla/base/time'
@@ -47,6 +47,7 @@ export function portsFor(options: StartOptions): BrokerPorts {
     openFileSender: inMemory ? undefined : () => openNodeFileSender(),
     addressOf: listenAddress,
     residentBytes: () => process.memoryUsage.rss(),
+    eventLoopBusyMs,
     ...options.ports,
   }
   return ports

@@ -135,6 +135,8 @@ export interface BrokerPorts {
   readonly addressOf: (host: string) => Promise<string>
   /** The resident memory of the process, for the metrics. */
   readonly residentBytes: () => number
+  /** The time for which the event loop has been busy, for the metrics and DescribeLoad. */
+  readonly eventLoopBusyMs: () => number
   /** Opens the port that sends ranges of files, after its self-test. Absent if the storage is in memory. */
   readonly openFileSender?: (() => OpenedFileSender) | undefined
   /** Overrides the journal's limits in tests. See `Journal`. */

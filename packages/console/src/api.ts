@@ -4,7 +4,7 @@
  *
  * Offsets are numbers, which are exact up to 2^53. Values of settings and records are strings, to avoid losing precision.
  */
-import type { BrokerSummary, Problem, Rates, StoredPart } from '@ottla/insight/views'
+import type { BrokerSummary, HostSummary, Problem, Rates, StoredPart } from '@ottla/insight/views'
 
 export type * from '@ottla/insight/views'
 
@@ -27,6 +27,8 @@ export interface ClusterOverview {
   readonly readOnly: boolean
   readonly controllerId: number | null
   readonly brokers: readonly BrokerSummary[]
+  /** The hosts with their totals. Empty unless a host has several brokers. */
+  readonly hosts: readonly HostSummary[]
   readonly topics: number
   readonly partitions: number
   /** The number of groups, or null if a broker does not respond. */

@@ -7,12 +7,33 @@
 export interface BrokerSummary {
   readonly id: number
   readonly address: string
+  /** The name of the host, on which other brokers may run too. */
+  readonly host: string
   readonly rack: string | null
   readonly leaders: number
   readonly replicas: number
   readonly logBytes: number | null
   readonly disks: readonly { readonly path: string; readonly freeBytes: number; readonly totalBytes: number }[]
+  /** The share of the last seconds in which the broker's event loop was busy, from 0 to 1. Null until it has been measured. */
+  readonly utilization: number | null
   readonly problem: string | null
+}
+
+/** A host, with the totals of its brokers. */
+export interface HostSummary {
+  readonly name: string
+  /** The ids of its brokers, including those that are down. */
+  readonly brokers: readonly number[]
+  /** The ids of its brokers that are stopped or do not respond. */
+  readonly down: readonly number[]
+  readonly leaders: number
+  readonly replicas: number
+  /** Null unless the sizes of all its brokers are known. */
+  readonly logBytes: number | null
+  /** The log directories of its brokers. Several can be on one disk, so their free space must not be added up. */
+  readonly disks: readonly { readonly path: string; readonly freeBytes: number; readonly totalBytes: number }[]
+  /** The utilization of its busiest broker. */
+  readonly utilization: number | null
 }
 
 export interface Problem {
@@ -43,6 +64,8 @@ export type ProblemCode =
 export interface ProblemValues {
   /** Broker ids, separated by commas. */
   readonly broker?: string
+  /** The hosts whose brokers are all down, separated by commas. */
+  readonly host?: string
   readonly topic?: string
   readonly path?: string
   /** The percentage of the disk that is free. */

@@ -2,5 +2,6 @@
 export { availableCores } from './available-cores.ts'
 export { bootId } from './boot-id.ts'
 export { endProcess } from './end-process.ts'
+export { eventLoopBusyMs } from './event-loop-busy.ts'
 export { memoryBytesMax, openFilesMax } from './process-limits.ts'
 export { onTerminationSignal, SIGNAL_EXIT_CODES, type TerminationSignal } from './termination-signals.ts'

@@ -542,6 +542,7 @@ function makeHandling(
     mirrors: () => links.mirrors(),
     verifyLink: (request) => links.verify(request),
     health: lifetime.health,
+    eventLoopBusyMs: ports.eventLoopBusyMs,
     controllerAs: ({ principal, clientAddress: address, brokerId: sender }, request) => {
       const deadlineMs = deadlineOf(request, ports.clock)
       const caller = sender === null ? { principal, address } : null

@@ -174,6 +174,7 @@ async function serveHttp({ http, services }: StartOptions, parts: Assembly): Pro
       connections: limits,
       shares: [frames, replyBytes],
       residentBytes: ports.residentBytes,
+      eventLoopBusyMs: ports.eventLoopBusyMs,
       isCordoned: (directory) => current.config.isCordoned(directory),
       controller: parts.controller,
     },

@@ -289,6 +289,9 @@ const PROCESS = {
   ottla_budget_used_bytes: gauge('Memory in use in a pool.', POOL),
   ottla_budget_peak_bytes: gauge('Peak memory use of a pool.', POOL),
   ottla_tail_bytes: gauge('Memory used by the log tail cache.'),
+  ottla_event_loop_busy_seconds_total: counter(
+    'Time in which the event loop did not wait for events. Its rate is the utilization, and 1 is the limit of a broker.',
+  ),
   ottla_event_loop_delay_milliseconds: histogram('Delay of timers caused by a busy event loop.'),
   ottla_event_loop_delay_since_start_milliseconds: gauge('Event loop delay, as quantiles since the start.', QUANTILE),
   ottla_event_loop_turn_max_milliseconds: gauge('Longest event loop iteration since the previous scrape.'),

@@ -50,6 +50,7 @@ export interface MetricSources {
   readonly loopDelay: Histogram
   /** Returns the duration of the longest event loop iteration since the previous call, in milliseconds. */
   readonly longestTurnMs: () => number
+  readonly eventLoopBusyMs: () => number
   readonly residentBytes: () => number
   /** Whether the log directory is cordoned, and so accepts no new partitions. */
   readonly isCordoned: (directory: string) => boolean
@@ -109,6 +110,7 @@ export function metricsText(sources: MetricSources): string {
     metric('ottla_log_syncs_total', syncs.syncs.value),
     metric('ottla_log_sync_failures_total', syncs.failures.value),
     cleanings(sources.cleaner),
+    metric('ottla_event_loop_busy_seconds_total', sources.eventLoopBusyMs() * MS_IN_SECONDS),
     loopDelays(sources.loopDelay),
     metric('ottla_event_loop_turn_max_milliseconds', sources.longestTurnMs()),
     metric('process_resident_memory_bytes', sources.residentBytes()),

@@ -79,6 +79,7 @@ export function minimalRequest(key: number, version: number, { topics = false } 
     case 10_000:
       return { link: null }
     case 10_010:
+    case 10_012:
     case 10_021:
       return {}
     case 10_011:

@@ -6,7 +6,8 @@ import { json } from '../output.ts'
 import { padded, widthOf } from '../text-width.ts'
 import { BrokersReader } from '../top/cluster-reader.ts'
 import { showLive } from '../top/live-view.ts'
-import { type Page, pageOf, type Section } from '../top/pages.ts'
+import type { Page, Section } from '../top/page.ts'
+import { pageOf } from '../top/pages.ts'
 import type { List, Reading } from '../top/readings.ts'
 
 interface TopOptions extends BrokerOptions {
@@ -27,8 +28,8 @@ export async function top(context: CommandContext, page: List, options: TopOptio
     const cluster = others.length === 0 ? first : `${first} …`
     return await showLive({ reader, openTerminal, clock, timers, signal, cluster, location: { page } })
   }
-  if (page === 'overview' || page === 'topics') {
-    await reader.read({ page: 'topics' }, 'all')
+  if (page !== 'groups') {
+    await reader.read({ page: page === 'brokers' ? page : 'topics' }, 'all')
     await timers.sleep(RATE_MS, { signal })
   }
   const reading = await reader.read({ page }, 'all')

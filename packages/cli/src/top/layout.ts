@@ -2,7 +2,7 @@
 
 import { printable } from '@ottla/base'
 import { widthOf } from '../text-width.ts'
-import type { Column, Page, Row, Section } from './pages.ts'
+import type { Column, Page, Row, Section } from './page.ts'
 import { colorized, fit, type Span, wrapped } from './styled-text.ts'
 
 const GAP = '  '

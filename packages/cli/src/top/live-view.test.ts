@@ -62,7 +62,12 @@ class FakeCluster implements ClusterReader {
     const texts = { message: `Broker 2 ${CODES}`, advice: 'Start it.', page: null } as const
     const problem = { severity: 'error', ...texts, code: 'brokers-missing', values: {} } as const
     const problems = Array.from({ length: this.problems }, () => problem)
-    const cluster = { controllerId: 1, brokers: [{ ...broker, disks }], problems }
+    const cluster = {
+      controllerId: 1,
+      brokers: [{ ...broker, host: 'h', disks, utilization: 0.5 }],
+      hosts: [],
+      problems,
+    }
     return { page: location.page, ...cluster, topics: this.topics.map(statsOf), groups }
   }
 }

@@ -42,7 +42,7 @@ test('preserves line breaks and wraps long lines', () => {
 test('reports a healthy cluster only if the state of every group is known', () => {
   const lagging = { name: 'billing', state: 'Stable', protocol: 'classic', members: 1, lag: 0, lagSeconds: 0 } as const
   const summaryOf = (groups: readonly GroupSummary[] | null): string => {
-    const cluster = { controllerId: 1, brokers: [], problems: [], topics: [] }
+    const cluster = { controllerId: 1, brokers: [], hosts: [], problems: [], topics: [] }
     return pageOf({ page: 'overview', ...cluster, groups }, { nowMs: 0, rows: 24 }).sentences[0]!.text
   }
   assert.equal(summaryOf([{ ...lagging, verdict: 'fine' }]), 'All systems healthy.')

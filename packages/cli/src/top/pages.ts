@@ -6,46 +6,11 @@ import { formatIsoTime } from '@ottla/base/time'
 import { isHealthKnown } from '@ottla/insight/groups'
 import type { Group, GroupSummary, Problem, RecordRow, Verdict } from '@ottla/insight/views'
 import { bytesText, countOf, countText } from '../output.ts'
+import { brokerSection } from './broker-section.ts'
+import { type Column, type Page, type Row, type Section, textOrDash, UNKNOWN, WIDE } from './page.ts'
 import type { ClusterStats, PageLocation, Reading, TopicStats } from './readings.ts'
 import { type Span, type Style, wrapped } from './styled-text.ts'
 
-export interface Column {
-  readonly title: string
-  /** The column width. A column with width 0 takes the remaining space. */
-  readonly width: number
-  readonly toTheRight?: boolean
-  /**
-   * Whether to shrink the column to its content. Use this only for columns whose width rarely changes, because a change shifts the other
-   * columns.
-   */
-  readonly isTight?: boolean
-  /** The column is shown only if the screen is at least this wide. */
-  readonly from?: number
-}
-
-export interface Row {
-  /** Identifies the row within its page. */
-  readonly key: string
-  /** The text that a filter matches against. */
-  readonly name: string
-  /** Computes the cells. It is called only for visible rows. */
-  readonly cells: () => readonly (string | Span)[]
-  readonly opens: PageLocation | null
-}
-
-export interface Section {
-  readonly columns: readonly Column[]
-  readonly rows: readonly Row[]
-  /** The text to show if there are no rows. */
-  readonly empty: string
-}
-
-export interface Page {
-  readonly sentences: readonly Span[]
-  readonly sections: readonly Section[]
-}
-
-const UNKNOWN = '-'
 const HEALTH_STYLES: Readonly<Record<Verdict, Style>> = {
   fine: 'good',
   'catching-up': 'warning',
@@ -54,7 +19,6 @@ const HEALTH_STYLES: Readonly<Record<Verdict, Style>> = {
   stopped: 'bad',
   ahead: 'bad',
 }
-const WIDE = 100
 /** The overview shows at most one problem per this many screen lines. */
 const PROBLEM_ROWS = 12
 
@@ -74,7 +38,7 @@ export function pageOf(reading: Reading, { nowMs, rows }: RenderContext): Page {
     case 'groups':
       return { sentences: [], sections: [groupSection(reading.groups)] }
     case 'brokers':
-      return { sentences: problemSentences(reading.problems), sections: [brokerSection(reading)] }
+      return { sentences: problemSentences(reading.problems), sections: [brokerSection(reading, 'brokers')] }
     case 'topic':
       return topicPage(reading, nowMs)
     case 'group':
@@ -83,7 +47,7 @@ export function pageOf(reading: Reading, { nowMs, rows }: RenderContext): Page {
 }
 
 function overviewPage(cluster: ClusterStats, groups: readonly GroupSummary[] | null, rows: number): Page {
-  const { problems, topics, brokers } = cluster
+  const { problems, topics, brokers, hosts } = cluster
   const unhealthyCount = (groups ?? []).filter(({ verdict }) => verdict !== null && verdict !== 'fine').length
   const judged = (groups ?? []).filter(isHealthKnown).length
   const isKnown = judged === groups?.length
@@ -100,6 +64,7 @@ function overviewPage(cluster: ClusterStats, groups: readonly GroupSummary[] | n
       : [{ text: well, style: isKnown && unhealthyCount === 0 ? 'good' : 'warning' }]
   const [bytes, records] = [sumOf(topics, 'bytesIn'), sumOf(topics, 'recordsIn')]
   const counts = [countOf(brokers.length, 'broker'), countOf(topics.length, 'topic')]
+  if (hosts.length > 1) counts.unshift(countOf(hosts.length, 'host'))
   if (groups !== null) counts.push(countOf(groups.length, 'group'))
   const groupList = {
     ...groupSection(groups ?? []),
@@ -107,7 +72,7 @@ function overviewPage(cluster: ClusterStats, groups: readonly GroupSummary[] | n
   }
   return {
     sentences: [...health, { text: `${counts.join(', ')}${arrivalText(bytes, records)}`, style: 'plain' }],
-    sections: [topicSection(topics), groupList, brokerSection(cluster)],
+    sections: [topicSection(topics), groupList, brokerSection(cluster, 'overview')],
   }
 }
 
@@ -176,32 +141,6 @@ function groupSection(groups: readonly GroupSummary[]): Section {
       opens: { page: 'group', name: group.name },
     })),
     empty: 'No consumer groups.',
-  }
-}
-
-function brokerSection({ brokers, controllerId }: ClusterStats): Section {
-  return {
-    columns: [
-      { title: 'BROKER', width: 6, toTheRight: true },
-      { title: 'ADDRESS', width: 0 },
-      { title: 'RACK', width: 12, from: WIDE },
-      { title: 'LEADS', width: 7, toTheRight: true },
-      { title: 'REPLICAS', width: 8, toTheRight: true },
-      { title: 'SIZE', width: 10, toTheRight: true },
-      { title: 'DISK FREE', width: 10, toTheRight: true },
-    ],
-    rows: brokers.map(({ id, address, rack, leaders, replicas, logBytes, disks }) => ({
-      key: `broker ${id}`,
-      name: `${id} ${address}`,
-      cells: () => {
-        const fullest = disks.toSorted((a, b) => a.freeBytes / a.totalBytes - b.freeBytes / b.totalBytes)[0]
-        const sizes = [textOrDash(logBytes, bytesText), textOrDash(fullest?.freeBytes ?? null, bytesText)]
-        const addressText = id === controllerId ? `${address} (controller)` : address
-        return [String(id), addressText, rack ?? UNKNOWN, countText(leaders), countText(replicas), ...sizes]
-      },
-      opens: null,
-    })),
-    empty: 'No brokers found.',
   }
 }
 
@@ -364,10 +303,6 @@ export function spanText(ms: number): string {
   if (seconds < 90) return `${Math.floor(seconds)} s`
   if (seconds < 5_400) return `${Math.round(seconds / 60)} min`
   return seconds < 172_800 ? `${(seconds / 3_600).toFixed(1)} h` : `${Math.floor(seconds / 86_400)} days`
-}
-
-function textOrDash(value: number | null, text: (value: number) => string): string {
-  return value === null ? UNKNOWN : text(Math.round(value))
 }
 
 /** Formats the incoming rates as the suffix of a summary line. Returns an empty string until the rates are known. */

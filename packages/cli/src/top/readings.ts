@@ -1,6 +1,6 @@
 /** Defines the pages of `ottla top`, and the data that is fetched from the cluster for each page. */
 import type { TopicDescription } from '@ottla/client/admin'
-import type { BrokerSummary, Group, GroupSummary, Problem, RecordRow } from '@ottla/insight/views'
+import type { BrokerSummary, Group, GroupSummary, HostSummary, Problem, RecordRow } from '@ottla/insight/views'
 
 /** The list pages, in the same order as in the console. */
 export const LISTS = ['overview', 'topics', 'groups', 'brokers'] as const
@@ -40,6 +40,8 @@ export interface TopicStats {
 export interface ClusterStats {
   readonly controllerId: number | null
   readonly brokers: readonly BrokerSummary[]
+  /** Empty unless a host has several brokers. */
+  readonly hosts: readonly HostSummary[]
   readonly problems: readonly Problem[]
   /** The topics, fastest-growing first. They are not fetched for the brokers page. */
   readonly topics: readonly TopicStats[]

@@ -1,87 +1,44 @@
-/** The Brokers pages, which show the brokers, their problems and their settings. */
+/** The Brokers pages, which show the hosts and brokers, their problems and their settings. */
 import { h, type JSX } from 'preact'
-import type { BrokerSummary } from '../api.ts'
+import type { BrokerSummary, ClusterOverview, HostSummary } from '../api.ts'
 import { addressOf, apiPath, useConsole } from './console-context.ts'
+import type { Format } from './format.ts'
 import { Icon, Status, Waiting } from './parts.ts'
 import { missingBrokers, problemText, unresponsiveBrokers } from './problem-text.ts'
 import { SettingsList } from './settings.ts'
-import { table } from './table.ts'
+import { type Column, table } from './table.ts'
+import type { Texts } from './texts-en.ts'
 import { usePageTitle } from './title.ts'
 
 const DISK_SHARE_LOW = 0.15
+/** From this utilization on, a broker has little room for a peak or for the partitions of a failed broker. */
+const BUSY_SHARE_HIGH = 0.8
 
-/** A row of the brokers table. For an unreachable broker, only the id is known. */
-type BrokerRow = Omit<BrokerSummary, 'replicas'> & { readonly replicas: number | null }
+/** A row of the brokers table: a broker, or a host with its totals. For an unreachable broker, only the id is known. */
+type Row = Pick<BrokerSummary, 'address' | 'rack' | 'leaders' | 'logBytes' | 'disks' | 'utilization'> & {
+  readonly replicas: number | null
+} & (Pick<BrokerSummary, 'id' | 'problem'> | { readonly totals: HostSummary })
 
-const UNKNOWN = { address: '–', rack: null, leaders: 0, replicas: null, logBytes: null, disks: [] }
+const UNKNOWN = { address: '–', rack: null, leaders: 0, replicas: null, logBytes: null, disks: [], utilization: null }
 
 export function BrokersPage(): JSX.Element {
   const { t, format, cluster } = useConsole()
   usePageTitle(t.brokers)
   if (cluster === null) return h(Waiting, { failure: null, retry: () => {} })
-  const missing = missingBrokers(cluster).map((id): BrokerRow => ({ ...UNKNOWN, id, problem: t.brokerMissing }))
-  const rows: BrokerRow[] = [...cluster.brokers, ...missing].toSorted((a, b) => a.id - b.id)
-  const hasRacks = cluster.brokers.some(({ rack }) => rack !== null)
+  const rows = rowsOf(cluster, t)
+  const count = rows.filter((row) => 'id' in row).length
   const problems = cluster.problems.filter(({ page }) => page !== null && page !== '/brokers')
   return h(
     'div',
     { class: 'page' },
-    h('header', { class: 'title' }, h('h1', null, t.brokers, h('span', { class: 'count' }, format.count(rows.length)))),
-    table<BrokerRow>({
+    h('header', { class: 'title' }, h('h1', null, t.brokers, h('span', { class: 'count' }, format.count(count)))),
+    table<Row>({
       label: t.brokers,
       rows,
-      rowKey: ({ id }) => String(id),
-      href: ({ id }) => addressOf(['brokers', String(id)]),
-      columns: [
-        {
-          id: 'id',
-          title: t.broker,
-          width: '6rem',
-          phone: 'name',
-          cell: ({ id }) => t.brokerNumber(id),
-          order: ({ id }) => id,
-        },
-        { id: 'state', title: t.state, width: '8rem', phone: 'end', cell: (broker) => h(BrokerState, { broker }) },
-        { id: 'address', title: t.address, cell: ({ address }) => address },
-        ...(hasRacks
-          ? [
-              {
-                id: 'rack',
-                title: t.rack,
-                hint: t.rackExplained,
-                width: '5.5rem',
-                cell: ({ rack }: BrokerRow) => rack ?? '–',
-              },
-            ]
-          : []),
-        {
-          id: 'leaders',
-          title: t.leads,
-          hint: t.leaderExplained,
-          width: '5rem',
-          kind: 'number',
-          cell: ({ leaders }) => format.count(leaders),
-          order: ({ leaders }) => leaders,
-        },
-        {
-          id: 'replicas',
-          title: t.replicas,
-          hint: t.replicasExplained,
-          width: '6rem',
-          kind: 'number',
-          cell: ({ replicas }) => format.count(replicas),
-          order: ({ replicas }) => replicas ?? -1,
-        },
-        {
-          id: 'size',
-          title: t.size,
-          width: '6.5rem',
-          kind: 'number',
-          cell: ({ logBytes }) => format.bytes(logBytes),
-          order: ({ logBytes }) => logBytes ?? 0,
-        },
-        { id: 'disk', title: t.diskFree, width: '10.5rem', phone: 'fact', cell: ({ disks }) => h(Disks, { disks }) },
-      ],
+      rowKey: (row) => ('id' in row ? String(row.id) : `host ${row.totals.name}`),
+      rowClass: (row) => ('totals' in row ? 'host' : ''),
+      href: (row) => ('id' in row ? addressOf(['brokers', String(row.id)]) : null),
+      columns: columnsOf(cluster, { t, format }),
     }),
     problems.length === 0 ? null : h('h2', null, t.unhealthyPartitions),
     problems.length === 0
@@ -96,6 +53,105 @@ export function BrokersPage(): JSX.Element {
           }),
         ),
   )
+}
+
+/** Returns each host followed by its brokers. Brokers without a known host come first, so that they do not appear to belong to one. */
+function rowsOf(cluster: ClusterOverview, t: Texts): Row[] {
+  const missing = missingBrokers(cluster).map((id) => ({ ...UNKNOWN, id, problem: t.brokerMissing }))
+  const brokers = [...cluster.brokers, ...missing].toSorted((a, b) => a.id - b.id)
+  const hosted = new Set(cluster.hosts.flatMap((host) => host.brokers))
+  return [
+    ...brokers.filter(({ id }) => !hosted.has(id)),
+    ...cluster.hosts.flatMap((totals) => {
+      const own = brokers.filter(({ id }) => totals.brokers.includes(id))
+      const rack = [...new Set(own.flatMap((broker) => broker.rack ?? []))].join(', ') || null
+      return [{ ...totals, totals, rack, address: t.brokerCount(totals.brokers.length) }, ...own]
+    }),
+  ]
+}
+
+function columnsOf(cluster: ClusterOverview, { t, format }: { t: Texts; format: Format }): Column<Row>[] {
+  const hasHosts = cluster.hosts.length > 0
+  const hasRacks = cluster.brokers.some(({ rack }) => rack !== null)
+  // Sorting would separate the brokers from their hosts.
+  const sortedBy = (order: (row: Row) => number) => (hasHosts ? {} : { order })
+  const rack: Column<Row> = {
+    id: 'rack',
+    title: t.rack,
+    hint: t.rackExplained,
+    width: '5.5rem',
+    cell: (row) => row.rack ?? '–',
+  }
+  return [
+    {
+      id: 'id',
+      ...(hasHosts ? { title: t.hostAndBroker } : { title: t.broker, width: '6rem' }),
+      phone: 'name',
+      cell: (row) => ('id' in row ? t.brokerNumber(row.id) : row.totals.name),
+      ...sortedBy((row) => ('id' in row ? row.id : 0)),
+    },
+    {
+      id: 'state',
+      title: t.state,
+      width: hasHosts ? '9.5rem' : '8rem',
+      phone: 'end',
+      cell: (row) => ('id' in row ? h(BrokerState, { broker: row }) : h(HostState, { host: row.totals })),
+    },
+    { id: 'address', title: t.address, cell: ({ address }) => address },
+    ...(hasRacks ? [rack] : []),
+    {
+      id: 'busy',
+      title: t.busy,
+      hint: t.busyExplained,
+      width: '5.5rem',
+      kind: 'number',
+      phone: 'fact',
+      cell: ({ utilization }) => h(Busy, { utilization }),
+      ...sortedBy(({ utilization }) => utilization ?? -1),
+    },
+    {
+      id: 'leaders',
+      title: t.leads,
+      hint: t.leaderExplained,
+      width: '5rem',
+      kind: 'number',
+      cell: ({ leaders }) => format.count(leaders),
+      ...sortedBy(({ leaders }) => leaders),
+    },
+    {
+      id: 'replicas',
+      title: t.replicas,
+      hint: t.replicasExplained,
+      width: '6rem',
+      kind: 'number',
+      cell: ({ replicas }) => format.count(replicas),
+      ...sortedBy(({ replicas }) => replicas ?? -1),
+    },
+    {
+      id: 'size',
+      title: t.size,
+      width: '6.5rem',
+      kind: 'number',
+      cell: ({ logBytes }) => format.bytes(logBytes),
+      ...sortedBy(({ logBytes }) => logBytes ?? 0),
+    },
+    { id: 'disk', title: t.diskFree, width: '10.5rem', phone: 'fact', cell: ({ disks }) => h(Disks, { disks }) },
+  ]
+}
+
+function HostState({ host: { brokers, down } }: { host: HostSummary }): JSX.Element {
+  const { t } = useConsole()
+  if (down.length === 0) return h(Status, { level: 'good' }, t.running)
+  if (down.length === brokers.length) return h(Status, { level: 'bad' }, t.hostDown)
+  return h(Status, { level: 'warning' }, t.brokersDown(down.length, brokers.length))
+}
+
+function Busy({ utilization }: Pick<BrokerSummary, 'utilization'>): JSX.Element {
+  const { t } = useConsole()
+  if (utilization === null) return h('span', { class: 'nothing' }, '–')
+  const percent = `${Math.round(100 * utilization)}%`
+  if (utilization < BUSY_SHARE_HIGH) return h('span', null, percent)
+  return h('span', { class: 'busy', title: t.busyAdvice }, h(Icon, { name: 'bad', label: t.busyAdvice }), percent)
 }
 
 function BrokerState({ broker }: { broker: Pick<BrokerSummary, 'id' | 'problem'> }): JSX.Element {
@@ -141,6 +197,7 @@ export function BrokerPage({ id }: { id: string }): JSX.Element {
           { class: 'facts' },
           h('div', null, h('dt', null, t.address), h('dd', null, broker.address)),
           h('div', null, h('dt', null, t.state), h('dd', null, h(BrokerState, { broker }))),
+          h('div', null, h('dt', { title: t.busyExplained }, t.busy), h('dd', null, h(Busy, broker))),
         ),
     h(SettingsList, {
       path: apiPath('brokers', id, 'settings'),

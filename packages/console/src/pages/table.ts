@@ -28,8 +28,9 @@ export interface TableProps<Row> {
   readonly columns: readonly Column<Row>[]
   readonly rows: readonly Row[]
   readonly rowKey: (row: Row) => string
-  /** The row's link target. The `name` cell becomes the link. */
-  readonly href?: (row: Row) => string
+  /** The row's link target. The `name` cell becomes the link, unless the target is null. */
+  readonly href?: (row: Row) => string | null
+  readonly rowClass?: (row: Row) => string
   /** The label of the link, for tables in which several rows have the same text in the `name` cell. */
   readonly linkLabel?: (row: Row) => string
   readonly selected?: string | null
@@ -93,7 +94,7 @@ function Table<Row>(props: TableProps<Row>): JSX.Element {
       from > 0 ? h('tr', { key: 'above', class: 'space', style: { height: `${from * height}px` } }) : null,
       shown.map((row, index) => {
         const key = rowKey(row)
-        const state = key === selected ? { 'aria-selected': true, class: 'selected' } : {}
+        const state = key === selected ? { 'aria-selected': true, class: 'selected' } : { class: props.rowClass?.(row) }
         return h(
           'tr',
           { key, 'aria-rowindex': from + index + 2, 'data-row': key, ...state },
@@ -133,11 +134,11 @@ function cell<Row>(
 ): JSX.Element {
   const { id, title, kind = 'text', phone = 'none' } = column
   const content = column.cell(row)
-  const isLink = phone === 'name' && href !== undefined
+  const target = phone === 'name' ? (href?.(row) ?? null) : null
   return h(
     'td',
     { key: id, class: `${kind} phone-${phone}`, 'data-title': title },
-    isLink ? h('a', { class: 'open', href: href(row), 'aria-label': linkLabel?.(row) }, content) : content,
+    target === null ? content : h('a', { class: 'open', href: target, 'aria-label': linkLabel?.(row) }, content),
   )
 }
 

@@ -398,6 +398,14 @@ export const english = {
   // Brokers
   running: 'Running',
   brokerMissing: 'Unreachable',
+  hostAndBroker: 'Host and broker',
+  hostDown: 'Host is down',
+  brokersDown: (down: number, all: number) => `${down} of ${all} down`,
+  brokerCount: (count: number) => (count === 1 ? '1 broker' : `${count} brokers`),
+  busy: 'Busy',
+  busyExplained:
+    'How busy the broker’s event loop is. It uses one core, so 100% is its limit. A host shows its busiest broker',
+  busyAdvice: 'Near its limit. If the host has idle cores, run more brokers on it',
   controller: 'Controller',
   controllerExplained: 'This broker also elects leaders and manages topics',
   address: 'Address',

@@ -73,9 +73,12 @@ export const chinese: Texts = {
   needsYou: (count) => `有 ${count} 个问题需要处理`,
   look: '查看',
   problems: {
-    'brokers-missing': ({ broker }) => ({
-      message: `无法连接 broker ${broker}。`,
-      advice: '请查看该 broker 的日志并重新启动它。在此期间，其他 broker 会接管它的分区。',
+    'brokers-missing': ({ broker, host }) => ({
+      message: `${host === undefined ? '' : `主机 ${host} 已宕机。`}无法连接 broker ${broker}。`,
+      advice:
+        host === undefined
+          ? '请查看该 broker 的日志并重新启动它。在此期间，其他 broker 会接管它的分区。'
+          : '请检查该主机及其网络，然后启动其上的 broker。在此期间，其他主机会接管它的分区。',
     }),
     'brokers-silent': ({ broker }) => ({
       message: `Broker ${broker} 没有响应。`,
@@ -432,6 +435,13 @@ export const chinese: Texts = {
   // Brokers
   running: '运行中',
   brokerMissing: '没有响应',
+  hostAndBroker: '主机与 broker',
+  hostDown: '主机已宕机',
+  brokersDown: (down, all) => `${down}/${all} 已停止`,
+  brokerCount: (count) => `${count} 个 broker`,
+  busy: '繁忙度',
+  busyExplained: 'Broker 事件循环的繁忙程度。它只使用一个核心，因此 100% 即为上限。主机一行显示其最繁忙的 broker',
+  busyAdvice: '已接近上限。如果主机还有空闲的核心，请在其上运行更多 broker',
   controller: 'Controller',
   controllerExplained: '此 broker 还负责决定 leader 和主题',
   address: '地址',

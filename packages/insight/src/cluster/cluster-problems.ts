@@ -1,10 +1,11 @@
 /** Detects the problems of a cluster, and suggests remedies. This module has no side effects. */
 import type { LogDirectory, TaskFailure, TopicDescription } from '@ottla/client/admin'
-import type { BrokerSummary, Problem } from '../views.ts'
+import type { BrokerSummary, HostSummary, Problem } from '../views.ts'
 
 interface Found {
   readonly topics: readonly TopicDescription[]
   readonly brokers: readonly BrokerSummary[]
+  readonly hosts?: readonly HostSummary[]
   readonly directories: readonly LogDirectory[]
   /** The ids of unresponsive brokers that the cluster still considers alive. */
   readonly silent: readonly number[]
@@ -48,18 +49,28 @@ function onHold({ message }: TaskFailure): Problem {
   }
 }
 
-function* missingBrokers({ topics, brokers }: Found): Generator<Problem> {
+function* missingBrokers({ topics, brokers, hosts = [] }: Found): Generator<Problem> {
   const alive = new Set(brokers.map(({ id }) => id))
   const wanted = new Set(topics.flatMap(({ partitions }) => partitions.flatMap(({ replicas }) => replicas)))
   const missing = [...wanted].filter((id) => !alive.has(id)).toSorted((a, b) => a - b)
   if (missing.length === 0) return
-  yield {
+  const broker = missing.join(', ')
+  const problem: Problem = {
     severity: 'error',
-    message: `${missing.length === 1 ? 'Broker' : 'Brokers'} ${missing.join(', ')} cannot be reached.`,
+    message: `${missing.length === 1 ? 'Broker' : 'Brokers'} ${broker} cannot be reached.`,
     advice: 'Check the broker log, and restart the broker. Meanwhile the other brokers serve its partitions.',
     page: '/brokers',
     code: 'brokers-missing',
-    values: { broker: missing.join(', ') },
+    values: { broker },
+  }
+  const lost = hosts.filter((host) => !host.brokers.some((id) => alive.has(id))).map(({ name }) => name)
+  if (lost.length === 0) return yield problem
+  const host = lost.join(', ')
+  yield {
+    ...problem,
+    message: `${lost.length === 1 ? `Host ${host} is` : `Hosts ${host} are`} down. ${problem.message}`,
+    advice: 'Check the host and its network, and start its brokers. Meanwhile the other hosts serve its partitions.',
+    values: { broker, host },
   }
 }
 

@@ -1,22 +1,29 @@
-/** Reads the state of a cluster: its brokers with their disks, its topics, and their problems. */
+/** Reads the state of a cluster: its hosts, its brokers with their disks, its topics, and their problems. */
 
-import { isRetriable } from '@ottla/client'
+import { type Client, isRetriable } from '@ottla/client'
 import {
+  type ClusterDescription,
   describeCluster,
   type LogDirectory,
   listTaskFailures,
   listTopics,
   type TopicDescription,
 } from '@ottla/client/admin'
+import { UnsupportedVersionError } from '@ottla/client/errors'
 import type { Access } from '../cluster-memory.ts'
-import type { BrokerSummary, Problem } from '../views.ts'
+import type { BrokerSummary, HostSummary, Problem } from '../views.ts'
+import { brokerHosts } from './broker-hosts.ts'
 import { problemsOf } from './cluster-problems.ts'
+import { hostSummaries } from './host-summaries.ts'
 import { logDirectories, RESPONSE_MS_MAX } from './log-directories.ts'
+import { utilizations } from './utilization.ts'
 
 export interface ClusterState {
   readonly clusterId: string
   readonly controllerId: number | null
   readonly brokers: readonly BrokerSummary[]
+  /** Empty unless a host has several brokers. */
+  readonly hosts: readonly HostSummary[]
   readonly topics: readonly TopicDescription[]
   /** The log directories. Empty if the caller is not authorized to describe them. */
   readonly directories: readonly LogDirectory[]
@@ -26,32 +33,53 @@ export interface ClusterState {
 
 export async function readCluster({ client, memory }: Access): Promise<ClusterState> {
   const [cluster, topics] = await Promise.all([
-    soon((bound) => describeCluster(client, bound)),
+    soon((bound) => withStoppedBrokers(client, bound)),
     allTopics({ client, memory }),
   ])
-  const nodeIds = cluster.brokers.map(({ nodeId }) => nodeId)
-  const [{ directories, silent }, failures] = await Promise.all([
+  const alive = cluster.brokers.filter(({ isFenced }) => isFenced !== true)
+  const nodeIds = alive.map(({ nodeId }) => nodeId)
+  const [{ directories, silent }, failures, busy] = await Promise.all([
     logDirectories(client, nodeIds),
     listTaskFailures(client, { nodeIds, timeoutMs: RESPONSE_MS_MAX }),
+    utilizations({ client, memory }, nodeIds),
   ])
   if (silent.length > 0) memory.expireSoon()
   const partitions = topics.flatMap((topic) => topic.partitions)
-  const brokers = cluster.brokers.map(({ nodeId, host, port, rack }) =>
-    summaryOf({ id: nodeId, address: `${host}:${port}`, rack }, partitions, directories),
+  // A broker on hold closes the connection when it is asked for its settings, and a silent one would delay the view a second time.
+  const isOnHold = failures.some(({ task }) => task === 'metadata-hold')
+  const hostById = await brokerHosts(
+    client,
+    cluster.brokers.map((one) => (isOnHold || silent.includes(one.nodeId) ? { ...one, isFenced: true } : one)),
   )
+  const brokers = alive.map(({ nodeId: id, host, port, rack }) => {
+    const known = { id, address: `${host}:${port}`, host: hostById.get(id)!, rack, utilization: busy.get(id) ?? null }
+    return summaryOf(known, partitions, directories)
+  })
+  const hosts = hostSummaries({ hostById, brokers, silent, partitions })
   return {
     clusterId: cluster.clusterId ?? '',
     controllerId: cluster.controllerId < 0 ? null : cluster.controllerId,
     brokers,
+    hosts,
     topics,
     directories,
-    problems: problemsOf({ topics, brokers, directories, silent, failures }),
+    problems: problemsOf({ topics, brokers, hosts, directories, silent, failures }),
   }
 }
 
 /** Returns all topics, including internal topics, sorted by name. */
 export async function allTopics({ client, memory }: Access): Promise<TopicDescription[]> {
   return await memory.shared('topics', () => soon((bound) => listTopics(client, bound)))
+}
+
+/** Kafka before 4.0 lists only the running brokers. */
+async function withStoppedBrokers(client: Client, bound: { readonly timeoutMs: number }): Promise<ClusterDescription> {
+  try {
+    return await describeCluster(client, { ...bound, includeFenced: true })
+  } catch (error) {
+    if (!(error instanceof UnsupportedVersionError)) throw error
+    return await describeCluster(client, bound)
+  }
 }
 
 /** Sends a request with a short timeout, and retries once, so that the client can fail over from an unresponsive broker. */
@@ -66,7 +94,7 @@ async function soon<T>(send: (bound: { readonly timeoutMs: number }) => Promise<
 }
 
 function summaryOf(
-  broker: Pick<BrokerSummary, 'id' | 'address' | 'rack'>,
+  broker: Pick<BrokerSummary, 'id' | 'address' | 'host' | 'rack' | 'utilization'>,
   partitions: TopicDescription['partitions'],
   directories: readonly LogDirectory[],
 ): BrokerSummary {

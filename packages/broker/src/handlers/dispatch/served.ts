@@ -63,6 +63,7 @@ import { DescribeShareRecords } from '@ottla/protocol/apis/10001-describe-share-
 import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-logs.ts'
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
 import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
+import { DescribeLoad } from '@ottla/protocol/apis/10012-describe-load.ts'
 import { FindTransactions } from '@ottla/protocol/apis/10020-find-transactions.ts'
 import { PrepareLeaderTransfer } from '@ottla/protocol/apis/10022-prepare-leader-transfer.ts'
 import { produce } from '../00-produce.ts'
@@ -232,6 +233,7 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LazyApi)[] {
       (await import('../10010-describe-task-failures.ts')).describeTaskFailures(parts),
     ),
     lazy(VerifyLink, async () => (await import('../10011-verify-link.ts')).verifyLink(parts)),
+    lazy(DescribeLoad, async () => (await import('../10012-describe-load.ts')).describeLoad(parts)),
     lazy(FindTransactions, async () => (await import('../10020-find-transactions.ts')).findTransactions(parts)),
     lazy(PrepareLeaderTransfer, async () =>
       (await import('../10022-prepare-leader-transfer.ts')).prepareLeaderTransfer(parts),

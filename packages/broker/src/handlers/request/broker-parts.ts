@@ -66,6 +66,8 @@ export interface BrokerParts {
   /** Compares this cluster with the source of a link. Rejects with ProtocolError. */
   verifyLink(request: VerifyRequest): Promise<Verification>
   readonly health: Pick<TaskHealth, 'failures'>
+  /** The time since the process started in which its event loop did not wait for events. */
+  readonly eventLoopBusyMs: () => number
   readonly quotas: ClientQuotas
   /** The memory budget for records that have been read but not yet sent. */
   readonly replyBytes: ByteBudget

@@ -46,11 +46,12 @@ async function overview({
   readOnly,
   traffic: countTraffic,
 }: ApiContext): Promise<ClusterOverview> {
-  const [{ clusterId, controllerId, brokers, topics, directories, problems }, groups, traffic] = await Promise.all([
-    readCluster({ client, memory }),
-    listGroups(client, { timeoutMs: RESPONSE_MS_MAX }).catch(() => null),
-    countTraffic(),
-  ])
+  const [{ clusterId, controllerId, brokers, hosts, topics, directories, problems }, groups, traffic] =
+    await Promise.all([
+      readCluster({ client, memory }),
+      listGroups(client, { timeoutMs: RESPONSE_MS_MAX }).catch(() => null),
+      countTraffic(),
+    ])
   return {
     clusterId,
     version: VERSION,
@@ -59,6 +60,7 @@ async function overview({
     readOnly,
     controllerId,
     brokers,
+    hosts,
     topics: topics.filter(({ isInternal }) => !isInternal).length,
     partitions: topics.reduce((sum, { partitions }) => sum + partitions.length, 0),
     groups: groups?.length ?? null,
