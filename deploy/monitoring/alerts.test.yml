@@ -166,3 +166,27 @@ tests:
       - eval_time: 10m
         alertname: OttlaBackgroundTaskFailing
         exp_alerts: []
+  - name: an overloaded broker is named, whether or not its host has other brokers
+    interval: 15s
+    input_series:
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="a",le="1"}', values: '0+100x60' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="a",le="128"}', values: '0+100x60' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="a",le="+Inf"}', values: '0+150x60' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="b",broker="2",le="1"}', values: '0+150x60' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="b",broker="2",le="128"}', values: '0+150x60' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="b",broker="2",le="+Inf"}', values: '0+150x60' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="b",broker="1002",le="1"}', values: '0+148x60' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="b",broker="1002",le="128"}', values: '0+148x60' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="b",broker="1002",le="+Inf"}', values: '0+150x60' }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: OttlaBrokerBusy
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations:
+              summary: "a is near its limit: its event loop delay is 128 ms"
+              action: &more-brokers A broker uses one core. If its host has idle cores, run more brokers on the host (docs/operate/clusters.md), and otherwise add a host. If "ottla top" shows other brokers as idle, run "ottla cluster balance" first.
+          - exp_labels: { severity: ticket, instance: b, broker: "1002" }
+            exp_annotations:
+              summary: "Broker 1002 on b is near its limit: its event loop delay is 128 ms"
+              action: *more-brokers

@@ -1,6 +1,7 @@
 /** The runbooks that need only standalone brokers. */
 import { globSync, readFileSync, writeFileSync } from 'node:fs'
 import { setUserCredential } from '@ottla/client/admin'
+import { BrokerProcess } from '../../support/broker-process.ts'
 import type { ManualPage } from '../../support/manual-page.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import {
@@ -10,6 +11,8 @@ import {
   maskEach,
   produce,
   SEGMENT_RECORD,
+  STEADY,
+  setArguments,
   startAsShown,
   startBroker,
   untilLogged,
@@ -60,6 +63,22 @@ export async function configuration(page: ManualPage): Promise<void> {
   await createTopic(broker, { name: 'orders' })
   await page.run('produce.validation')
   await page.run('broker alter')
+}
+
+export async function monitoring(page: ManualPage): Promise<void> {
+  const args = ['--brokers', '2', ...setArguments(STEADY)]
+  await using host = await BrokerProcess.start({ dataDir: page.directory.of('data'), args })
+  page.env['OTTLA_BOOTSTRAP'] = host.bootstrap
+  for (const [index, address] of host.bootstrap.split(',').entries())
+    page.substitute(`127.0.0.1:${9092 + index}`, address)
+  const assignments = Array.from({ length: 6 }, (_, partition) => (partition % 2 === 0 ? [1, 2] : [2, 1]))
+  await createTopic(host, { name: 'orders', assignments }, THREE_RECORDS)
+  // The rates and the utilization depend on the load, and either broker can be the controller.
+  maskEach(page, /[\d,]+(?= records per second$)|(?<=^orders .* )[\d,]+$|\d+%/g)
+  page.mask((lines) => lines.map((line) => line.replace(' (controller)', '')))
+  await page.runUntilShown('top --once')
+  await page.runUntilShown('top brokers')
+  await host.stop()
 }
 
 export async function storage(page: ManualPage): Promise<void> {

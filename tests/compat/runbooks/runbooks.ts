@@ -20,6 +20,7 @@ export const RUNBOOKS: Readonly<Record<string, Runbook>> = {
   etcd: [cluster.etcd, 'etcd-server'],
   security: [broker.security, 'openssl'],
   'tiered-storage': [broker.tieredStorage],
+  monitoring: [broker.monitoring],
   'schema-registry': [broker.schemaRegistry],
   apply: [broker.apply],
   'command-line': [broker.commandLine],

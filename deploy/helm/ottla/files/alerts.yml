@@ -139,12 +139,12 @@ groups:
           summary: "{{ $labels.instance }} had {{ $value | humanize }} failed authentications in 5 minutes"
           action: The broker's log lists the users and addresses. A client has a wrong password or certificate, or an attacker is guessing passwords.
       - alert: OttlaBrokerBusy
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(ottla_event_loop_delay_milliseconds_bucket[5m]))) > 100
+        expr: histogram_quantile(0.99, sum by (instance, broker, le) (rate(ottla_event_loop_delay_milliseconds_bucket[5m]))) > 100
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} is near its limit: its event loop delay is {{ $value | humanize }} ms"
-          action: Move leaders to other brokers (ottla cluster balance), or add a broker.
+          summary: "{{ with $labels.broker }}Broker {{ . }} on {{ end }}{{ $labels.instance }} is near its limit: its event loop delay is {{ $value | humanize }} ms"
+          action: A broker uses one core. If its host has idle cores, run more brokers on the host (docs/operate/clusters.md), and otherwise add a host. If "ottla top" shows other brokers as idle, run "ottla cluster balance" first.
       - alert: OttlaBackgroundTaskFailing
         expr: ottla_background_task_failures{task!~"metadata-hold|expired-records|clock"} > 0
         for: 5m
