@@ -5,6 +5,6 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   {
     path: 'packages/kafkajs/src/adapter/consumer/progress.ts',
     decides: ['acknowledged'],
-    functions: ['startOf', 'offsetAfter', 'offsetToCommit', 'continuationOf'],
+    functions: ['startOf', 'isRecreated', 'offsetAfter', 'offsetToCommit', 'continuationOf'],
   },
 ]

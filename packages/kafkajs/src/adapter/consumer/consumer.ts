@@ -3,6 +3,7 @@ import { asError } from '@ottla/base'
 import { pause, systemTimers } from '@ottla/base/time'
 import { Coordinator } from '@ottla/client'
 import { listTopics } from '@ottla/client/admin'
+import { ZERO_UUID } from '@ottla/protocol'
 import type * as Api from '../../../types/index.js'
 import { describeGroup } from '../admin/groups.ts'
 import type { Connection } from '../connection.ts'
@@ -101,14 +102,13 @@ class Consumer {
       return this.#connection.logger.warn('The consumer is already running', { groupId })
     this.#commandCount++
     this.#attempt?.ending.abort()
-    const memory = { firstCounts: new Map(), startOffsets: new Map() }
     await this.#begin(
       {
         connection: this.#connection,
         settings: this.#settings,
         config: { ...config },
         topics: this.#topics,
-        ...memory,
+        memories: new Map(),
       },
       0,
     )
@@ -207,9 +207,10 @@ class Consumer {
       const topics = [...run.topics.keys()]
       await connection.retry.run(() => client.metadata.findAll(topics), { signal: ending.signal })
       ending.signal.throwIfAborted()
-      for (const topic of topics)
-        if (!run.firstCounts.has(topic))
-          run.firstCounts.set(topic, client.metadata.topic(topic)?.partitions.length ?? 0)
+      for (const topic of topics.filter((name) => !run.memories.has(name))) {
+        const { topicId = ZERO_UUID, partitions = [] } = client.metadata.topic(topic) ?? {}
+        run.memories.set(topic, { topicId, firstCount: partitions.length, startOffsets: new Map() })
+      }
       const session = { ...run, client, controls, coordinator: new Coordinator(client, run.settings.groupId) }
       attempt.member = new Member(session, {
         assigners: this.#assigners,

@@ -11,10 +11,10 @@ import {
   PartitionPosition,
   partitionKey,
 } from '@ottla/client/consumer'
-import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import { type ErrorName, ProtocolError, ZERO_UUID } from '@ottla/protocol'
 import { byTopic, partitionOffset, processedOffset } from '../offset-lists.ts'
-import { offsetToCommit, startOf } from './progress.ts'
-import type { Session } from './settings.ts'
+import { isRecreated, offsetToCommit, startOf } from './progress.ts'
+import type { Session, TopicMemory } from './settings.ts'
 
 export interface OwnedPartition extends GroupPartition {
   readonly key: string
@@ -58,20 +58,21 @@ export class OwnedOffsets {
    */
   async load(partitions: readonly GroupPartition[], signal: AbortSignal): Promise<void> {
     if (partitions.length === 0) return
-    const { client, coordinator, settings, startOffsets, config } = this.#session
+    const { client, coordinator, settings, config } = this.#session
     const limits = { timeoutMs: RETRY_MS_MAX, signal }
     const rows = await retryRequest(
       client,
       () => fetchAllOnce(coordinator, { partitions, identity: this.#identity, signal }),
       limits,
     )
+    await retryRequest(client, () => this.#forgetRecreated(rows, signal), limits)
     const starts = rows.map((row) => ({ ...row, at: this.#startOf(row) }))
     const queries = starts.flatMap(({ at, ...row }) => (typeof at === 'number' ? [] : [{ ...row, at }]))
     const found = await listOffsets(client, queries, { isolation: settings.fetch.isolation, ...limits })
     for (const { at, ...row } of starts) if (typeof at === 'number') this.#add({ ...row, offset: at })
     for (const start of found) this.#add(start)
     const ends = found.filter((_, index) => queries[index]!.at === 'end')
-    for (const end of ends) startOffsets.set(partitionKey(end), end.offset)
+    for (const end of ends) this.#memoryOf(end).startOffsets.set(end.partition, end.offset)
     if (config.autoCommit !== false) await this.#tolerating(this.#send(ends))
   }
 
@@ -86,9 +87,10 @@ export class OwnedOffsets {
 
   /** A consumer that never commits continues here after a rebalance or a crash, instead of repeating all since its start. */
   rememberPositions(): void {
-    const { startOffsets } = this.#session
-    for (const owned of this.partitions.values())
-      if (startOffsets.has(owned.key)) startOffsets.set(owned.key, this.#nextOffset(owned))
+    for (const owned of this.partitions.values()) {
+      const { startOffsets } = this.#memoryOf(owned)
+      if (startOffsets.has(owned.partition)) startOffsets.set(owned.partition, this.#nextOffset(owned))
+    }
   }
 
   /** Whether `autoCommitInterval` or `autoCommitThreshold` is reached. */
@@ -147,13 +149,29 @@ export class OwnedOffsets {
     return offsetToCommit(resolved, this.#session.controls.seeks.get(key)?.offset)
   }
 
+  #memoryOf({ topic }: GroupPartition): TopicMemory {
+    return this.#session.memories.get(topic)!
+  }
+
+  /** The deletion of a topic also deletes its committed offsets. All partitions of its successor then count as added. */
+  async #forgetRecreated(rows: readonly NewOffset[], signal: AbortSignal): Promise<void> {
+    const { client, memories } = this.#session
+    const topics = [...new Set(rows.filter(({ offset }) => offset < 0).map(({ topic }) => topic))]
+    await client.metadata.lookUp(topics, { autoCreate: false, signal })
+    for (const topic of topics) {
+      const { topicId = ZERO_UUID } = client.metadata.topic(topic) ?? {}
+      if (isRecreated(memories.get(topic)!.topicId, topicId))
+        memories.set(topic, { topicId, firstCount: 0, startOffsets: new Map() })
+    }
+  }
+
   #startOf(row: NewOffset): ReturnType<typeof startOf> {
-    const { topics, firstCounts, startOffsets } = this.#session
+    const { firstCount, startOffsets } = this.#memoryOf(row)
     return startOf({
       committed: row.offset,
-      remembered: startOffsets.get(partitionKey(row)),
-      fromBeginning: topics.get(row.topic) ?? false,
-      isAdded: row.partition >= (firstCounts.get(row.topic) ?? 0),
+      remembered: startOffsets.get(row.partition),
+      fromBeginning: this.#session.topics.get(row.topic) ?? false,
+      isAdded: row.partition >= firstCount,
     })
   }
 

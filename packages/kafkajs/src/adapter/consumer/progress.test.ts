@@ -1,7 +1,8 @@
 /** The tables of cases for the offsets at which a partition starts, continues and is committed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { continuationOf, offsetAfter, offsetToCommit, startOf } from './progress.ts'
+import { ZERO_UUID } from '@ottla/protocol'
+import { continuationOf, isRecreated, offsetAfter, offsetToCommit, startOf } from './progress.ts'
 
 test('where a partition starts', () => {
   const cases = [
@@ -19,6 +20,17 @@ test('where a partition starts', () => {
     const facts = { committed, remembered, fromBeginning, isAdded }
     assert.equal(startOf(facts), start, JSON.stringify(facts))
   }
+})
+
+test('only two known and different ids show that a topic was recreated', () => {
+  const cases = [
+    ['a', 'b', true],
+    ['a', 'a', false],
+    ['a', ZERO_UUID, false],
+    [ZERO_UUID, 'b', false],
+  ] as const
+  for (const [knownId, currentId, expected] of cases)
+    assert.equal(isRecreated(knownId, currentId), expected, `${knownId} ${currentId}`)
 })
 
 test('only the last message resolves the markers that follow it', () => {

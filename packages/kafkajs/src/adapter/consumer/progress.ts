@@ -1,4 +1,5 @@
 /** Decides where a partition starts and continues, and which offset is committed. No message that is not processed may be passed over. */
+import { ZERO_UUID } from '@ottla/protocol'
 import { BEGINNING } from '../constants.ts'
 
 /**
@@ -15,6 +16,11 @@ export function startOf(facts: {
   if (committed >= 0) return committed
   if (committed === BEGINNING) return 'beginning'
   return remembered ?? (fromBeginning || isAdded ? 'beginning' : 'end')
+}
+
+/** The zero id proves nothing: the topic is missing from the metadata, or the broker has no topic ids. */
+export function isRecreated(knownId: string, currentId: string): boolean {
+  return knownId !== ZERO_UUID && currentId !== ZERO_UUID && knownId !== currentId
 }
 
 /** Returns the first unprocessed offset after a handler has resolved `offset`. No handler sees the markers after the last message. */

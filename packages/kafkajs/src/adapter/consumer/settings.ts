@@ -25,10 +25,17 @@ export interface Run {
   readonly config: ConsumerRunConfig
   /** Whether each subscribed topic is read from its beginning if the group has no offset. */
   readonly topics: ReadonlyMap<string, boolean>
-  /** The partition count of each topic at the first join. Partitions that are added later are read from their beginning. */
-  readonly firstCounts: Map<string, number>
-  /** Where the partitions that were started at their end continue while the group has no offset, by `partitionKey`. */
-  readonly startOffsets: Map<string, number>
+  /** Has an entry for each subscribed topic from the first join on. */
+  readonly memories: Map<string, TopicMemory>
+}
+
+/** What a run remembers of a topic. It does not apply to a later topic of the same name. */
+export interface TopicMemory {
+  readonly topicId: string
+  /** The partition count at the first join. Partitions that are added later are read from their beginning. */
+  readonly firstCount: number
+  /** Where the partitions that were started at their end continue while the group has no offset, by partition. */
+  readonly startOffsets: Map<number, number>
 }
 
 /** A run between two crashes. */
