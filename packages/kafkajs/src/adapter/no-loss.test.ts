@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { deferred } from '@ottla/base'
+import { type Clock, systemClock } from '@ottla/base/time'
 import { Broker } from '@ottla/broker'
 import type * as Api from '../../types/index.js'
 import { range, recorded, Stage, until } from './testing/stage.ts'
@@ -9,7 +10,7 @@ import { range, recorded, Stage, until } from './testing/stage.ts'
 let broker: Broker
 
 before(async () => {
-  const settings = { 'group.initial.rebalance.delay.ms': '0', 'group.min.session.timeout.ms': '100' }
+  const settings = { 'group.initial.rebalance.delay.ms': '0' }
   broker = await Broker.start({ storage: 'memory', port: 0, settings })
 })
 
@@ -17,6 +18,18 @@ after(() => broker[Symbol.asyncDispose]())
 
 function stageOf(name: string, library: 'adapter' | 'kafkajs' = 'adapter'): Stage {
   return new Stage(library, { bootstrap: broker.bootstrap, name })
+}
+
+/** A clock that advances at most 250 ms between two readings, so that a stall of this process expires no session. */
+function clockWithoutStalls(): Clock {
+  let [readMs, stalledMs] = [systemClock.monotonicMs(), 0]
+  const monotonicMs = (): number => {
+    const nowMs = systemClock.monotonicMs()
+    stalledMs += Math.max(0, nowMs - readMs - 250)
+    readMs = nowMs
+    return nowMs - stalledMs
+  }
+  return { wallMs: () => systemClock.wallMs(), monotonicMs }
 }
 
 async function valuesRead(consumer: Api.Consumer): Promise<string[]> {
@@ -121,7 +134,9 @@ test('sends that are not awaited stay in order, and disconnect waits for them', 
 })
 
 test('a handler that outlasts the session timeout keeps its partition, but stops the heartbeat event', async () => {
-  await using stage = stageOf('slow')
+  const settings = { 'group.initial.rebalance.delay.ms': '0', 'group.min.session.timeout.ms': '100' }
+  await using own = await Broker.start({ storage: 'memory', port: 0, settings, ports: { clock: clockWithoutStalls() } })
+  await using stage = new Stage('adapter', { bootstrap: own.bootstrap, name: 'slow' })
   await stage.filled(1)
   const consumer = await stage.subscribed({ sessionTimeout: 1500 })
   const [joins, heartbeats, requests] = [
@@ -204,6 +219,20 @@ test('a recreated topic is read from its beginning, whatever the other subscript
   await send('new')
   consumer.resume([{ topic }])
   await until(() => values.includes('new'))
+})
+
+test('a recreated topic is also read from its beginning if the group has rebalanced without it', async () => {
+  await using stage = stageOf('gone')
+  await stage.filled(1)
+  const consumer = stage.consumer({ metadataMaxAge: 500, allowAutoTopicCreation: false })
+  await consumer.subscribe({ topic: stage.name })
+  const joins = recorded(consumer, 'GROUP_JOIN')
+  const values = await valuesRead(consumer)
+  await stage.admin.deleteTopics({ topics: [stage.name] })
+  await until(() => joins.length >= 2)
+  await stage.filled(2)
+  await until(() => values.includes('1'))
+  assert.deepEqual(values, ['0', '1'])
 })
 
 test('a consumer that starts at the end and never commits does not repeat its messages after a crash', async () => {

@@ -1,5 +1,6 @@
 /** Runs a scenario on real kafkajs or on the adapter, with its own topics and groups on a shared broker, and disconnects what it created. */
 import { createRequire } from 'node:module'
+import { Socket } from 'node:net'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type * as Api from '../../../types/index.js'
 import * as adapter from '../index.ts'
@@ -11,8 +12,24 @@ export const LIBRARIES = {
   adapter: adapter as unknown as Library,
 }
 
-const WAIT_MS_MAX = 20_000
+/** This timeout only guards against hangs. */
+const WAIT_MS_MAX = 60_000
 export const QUICK_RETRY = { retries: 2, initialRetryTime: 5, maxRetryTime: 20 }
+
+/**
+ * kafkajs keeps listening to a socket that it has ended. If it has reconnected by the time the broker closes that socket, it takes the
+ * event for the end of the new one, and ends that too. With short backoffs, this repeats until no retry is left.
+ */
+class ForgottenOnEnd extends Socket {
+  override end(): this {
+    this.removeAllListeners('end').removeAllListeners('error')
+    this.on('error', () => {})
+    return super.end()
+  }
+}
+
+const socketFactory: Api.ISocketFactory = ({ host, port, onConnect }) =>
+  new ForgottenOnEnd().connect({ host, port }, onConnect)
 
 export class Stage implements AsyncDisposable {
   readonly library: Library
@@ -26,7 +43,8 @@ export class Stage implements AsyncDisposable {
   constructor(library: keyof typeof LIBRARIES, { bootstrap, name }: { bootstrap: string; name: string }) {
     this.library = LIBRARIES[library]
     this.name = name
-    this.config = { brokers: [bootstrap], clientId: 'shop', logLevel: 0, connectionTimeout: WAIT_MS_MAX }
+    const sockets = library === 'kafkajs' ? { socketFactory } : {}
+    this.config = { brokers: [bootstrap], clientId: 'shop', logLevel: 0, connectionTimeout: WAIT_MS_MAX, ...sockets }
     this.kafka = new this.library.Kafka(this.config)
     this.admin = this.owned(this.kafka.admin({ retry: QUICK_RETRY }))
   }
