@@ -1,5 +1,6 @@
 /** The releases whose programs and data must keep working, from the table in CONTRIBUTING.md, and the files of their commits. */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { rename } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { REPOSITORY, run, succeed } from './processes.ts'
@@ -49,7 +50,10 @@ export async function commandOf(revision: string): Promise<string> {
       await extract(revision, { into: directory })
       const args = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline']
       await succeed('npm', args, { cwd: directory, timeoutMs: INSTALL_MS_MAX })
-      if (!existsSync(installed)) renameSync(directory, installed)
+      await rename(directory, installed).catch((error: unknown) => {
+        // Another test process may have installed the same revision meanwhile.
+        if (!existsSync(installed)) throw error
+      })
     } finally {
       rmSync(directory, { recursive: true, force: true })
     }

@@ -4,8 +4,11 @@ import { test } from 'node:test'
 import { Kafka } from '@ottla/client/kafka'
 import { TestCluster } from './index.ts'
 
-const HEARTBEAT_MS = 15_000
+/** Just below the default session timeouts, so that the test's deadline outlasts stalls. */
+const HEARTBEAT_MS = 40_000
 const settings = {
+  'group.consumer.max.heartbeat.interval.ms': `${HEARTBEAT_MS}`,
+  'group.share.max.heartbeat.interval.ms': `${HEARTBEAT_MS}`,
   'group.consumer.heartbeat.interval.ms': `${HEARTBEAT_MS}`,
   'group.share.heartbeat.interval.ms': `${HEARTBEAT_MS}`,
 }

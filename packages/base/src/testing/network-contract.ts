@@ -285,10 +285,12 @@ function closing(makeNetwork: () => Network): void {
     }))
 
   for (const readsAfterEnd of [true, false]) {
-    test(`after end(), the bytes that the peer has sent are ${readsAfterEnd ? 'read on request' : 'discarded'}`, () =>
+    test(`after end(), the bytes that the peer has sent are ${readsAfterEnd ? 'read on request' : 'discarded'}`, (context) =>
       joined(makeNetwork(), async ({ client, server }) => {
         void client.write('r')
         await server.reads(1)
+        // A socket lingers for only a second after `end`, which a stall of this process would use up.
+        context.mock.timers.enable({ apis: ['setTimeout'] })
         server.connection.handlers.readsAfterEnd = () => readsAfterEnd
         server.connection.end()
         void client.write(Buffer.alloc(300_000))
