@@ -7,6 +7,7 @@ import { Producer } from '@ottla/client/producer'
 import { needs } from '../support/debian.ts'
 import { ottlaAt } from '../support/ottla-command.ts'
 import { OTTLA, PYTHON, REPOSITORY, succeed } from '../support/processes.ts'
+import { waitUntil } from '../support/wait-until.ts'
 
 test('without a terminal, ottla top prints one snapshot, which shows consumer group lag and lists the largest topic first', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
@@ -34,7 +35,11 @@ test('without a terminal, ottla top prints one snapshot, which shows consumer gr
       ['quiet', 0],
     ],
   )
-  const [{ utilization }] = JSON.parse(await ottla(['top', 'brokers', '--json']))
+  // The utilization is null if the broker has taken over 2 s to respond.
+  const utilization = await waitUntil<unknown>('the utilization', async () => {
+    const [{ utilization: found }] = JSON.parse(await ottla(['top', 'brokers', '--json']))
+    return found !== null && { found }
+  })
   assert.ok(typeof utilization === 'number' && utilization >= 0 && utilization <= 1, `${utilization}`)
   assert.match(await ottla(['top', 'elsewhere'], { code: 2 }), /overview, topics, groups, brokers/)
 })
