@@ -102,3 +102,14 @@ test('listing the partitions without a leader names a leader that does not respo
   assert.match(await cluster.ottla('topic list --without-leader'), /Cannot check the partitions that broker 3 leads/)
   cluster.network.heal('host-3')
 })
+
+test('a host is drained and unregistered by its name', async () => {
+  await using cluster = await threeMachines()
+  await cluster.ottla('topic create t --partitions 3 --replication-factor 2')
+  await cluster.stop(3)
+  assert.match(await cluster.ottla('cluster drain --host HOST-3 --execute'), /All 2 moves are done/)
+  assert.equal(await cluster.ottla('broker unregister --host host-3'), 'Broker 3 is unregistered\n')
+  const { code, text } = await cluster.run('cluster drain --host host-3')
+  assert.notEqual(code, 0)
+  assert.match(text, /No broker is on the host host-3\. The hosts are own, host-2/)
+})

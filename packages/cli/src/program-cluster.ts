@@ -13,6 +13,8 @@ import {
 } from './command-options.ts'
 import { LISTS } from './top/readings.ts'
 
+const brokerIds = (text: string, previous: readonly number[] = []) => [...previous, wholeUpTo(BROKER_ID_MAX, 0)(text)]
+
 export function addTop(program: Command, run: Runner): void {
   brokerCommand(program, 'top', 'show a live view of cluster throughput, problems and consumer lag')
     .addArgument(new Argument('[page]', 'the page to show first').choices(LISTS).default('overview'))
@@ -28,15 +30,16 @@ export function addCluster(program: Command, run: Runner): void {
     .option('--json', 'print JSON')
     .action((options) => run(async (context) => (await import('./commands/cluster.ts')).describe(context, options)))
   const load = () => import('./commands/cluster-balance.ts')
-  brokerCommand(cluster, 'plan', 'show which replicas should move so that bytes, leaders and racks are balanced')
+  brokerCommand(cluster, 'plan', 'show which replicas should move so that bytes, leaders, hosts and racks are balanced')
     .option('--json', 'print JSON')
     .action((options) => run(async (context) => (await load()).plan(context, options)))
   moving(brokerCommand(cluster, 'balance', 'show how to balance the cluster; --execute moves the replicas')).action(
     (options) => run(async (context) => (await load()).balance(context, options)),
   )
-  moving(brokerCommand(cluster, 'drain', 'show how to move all replicas off a broker; --execute moves them'))
-    .argument('<broker>', 'broker id', wholeUpTo(BROKER_ID_MAX, 0))
-    .action((broker, options) => run(async (context) => (await load()).drain(context, broker, options)))
+  moving(brokerCommand(cluster, 'drain', 'show how to move all replicas off brokers; --execute moves them'))
+    .argument('[broker...]', 'broker ids', brokerIds)
+    .option('--host <name>', 'drain all brokers of this host')
+    .action((brokers, options) => run(async (context) => (await load()).drain(context, brokers, options)))
   addClusterChanges(cluster, run)
   addRecover(cluster, run)
 }
@@ -118,15 +121,13 @@ export function addBroker(program: Command, run: Runner): void {
     .option('-u, --unset <name>', 'reset a setting to its default; may be repeated', collect)
     .action((broker, options) => run(async (context) => (await load()).alter(context, broker, options)))
   brokerCommand(broker, 'disks', 'show the log directories, their free space and their replicas')
-    .argument('[broker...]', 'broker ids (default: all)', (text, previous: number[] | undefined) => [
-      ...(previous ?? []),
-      id(text),
-    ])
+    .argument('[broker...]', 'broker ids (default: all)', brokerIds)
     .option('--json', 'print JSON')
     .action((brokers, options) => run(async (context) => (await load()).disks(context, brokers, options)))
-  brokerCommand(broker, 'unregister', 'unregister a broker that has been permanently removed')
-    .argument('<broker>', 'broker id', id)
-    .action((broker, options) => run(async (context) => (await load()).unregister(context, broker, options)))
+  brokerCommand(broker, 'unregister', 'unregister brokers that have been permanently removed')
+    .argument('[broker...]', 'broker ids', brokerIds)
+    .option('--host <name>', 'unregister all brokers of this host')
+    .action((brokers, options) => run(async (context) => (await load()).unregister(context, brokers, options)))
 }
 
 function moving(command: Command): Command {

@@ -3,13 +3,15 @@
 export interface BalancedBroker {
   readonly id: number
   readonly rack: string | null
-  /** The advertised host, if known. If brokers have no rack, those on the same host are treated as one failure domain. */
+  /** The host, if known. Replicas are spread over hosts first, and then over racks. */
   readonly host?: string
   /**
    * The number of bytes that may be copied to the broker, excluding the reserved disk space. Undefined if the broker does not report its
    * free space, in which case there is no limit.
    */
   readonly freeBytes?: number
+  /** Brokers with the same value share their free space. */
+  readonly disk?: string
 }
 
 export interface BalancedPartition {
@@ -36,5 +38,7 @@ export interface BalancedPartition {
 export interface ClusterState {
   /** The running brokers, sorted by id. */
   readonly brokers: readonly BalancedBroker[]
+  /** The host of each registered broker by its id, including the stopped ones. If omitted, only those of `brokers` are known. */
+  readonly hosts?: ReadonlyMap<number, string>
   readonly partitions: readonly BalancedPartition[]
 }

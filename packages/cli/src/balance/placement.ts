@@ -5,8 +5,8 @@
  * The weight of a partition is its size in bytes plus a small constant. Without the constant, empty partitions would never move to a new
  * broker.
  */
-import { firstIndex } from '@ottla/base'
-import type { BalancedBroker, BalancedPartition } from './cluster-state.ts'
+import { firstIndex, getOrInsert } from '@ottla/base'
+import type { BalancedBroker, ClusterState } from './cluster-state.ts'
 
 /**
  * Brokers are balanced if none deviates from the mean by more than this fraction. It is half of the documented 10 % tolerance, because
@@ -35,8 +35,8 @@ interface Holder {
   /** The broker's rack. If no racks are configured, each host is treated as a rack. */
   readonly rack: string
   weight: number
-  /** The total weight of replicas that may still be copied to this broker's disks. */
-  capacity: number
+  /** The total weight of replicas that may still be copied to this broker's disks. Brokers on one disk share the object. */
+  readonly disk: { capacity: number }
   /** A counter that increases whenever the broker gains or loses a replica. */
   version: number
   /** The indexes of the partitions on this broker, heaviest first. */
@@ -44,9 +44,15 @@ interface Holder {
   readonly topics: Map<string, number>
 }
 
+/** Returns the host or the rack of a broker. */
+type Domain = (id: number) => string
+
 export class Placement {
   readonly #holders: ReadonlyMap<number, Holder>
   readonly #partitions: readonly Placed[]
+  readonly #hosts: ReadonlyMap<number, string | undefined>
+  readonly #hostOf: Domain = (id) => this.#hosts.get(id) ?? ownDomain(id)
+  readonly #rackOf: Domain = (id) => this.#holders.get(id)?.rack ?? ownDomain(id)
   /**
    * The broker pairs for which no useful move was found, with each broker's version counter at that time. Within one call of `evenBytes`, a
    * pair is retried only after one of its brokers has changed.
@@ -54,11 +60,13 @@ export class Placement {
   readonly #exhaustedPairs = new Map<string, string>()
   #changes = 0
 
-  constructor(brokers: readonly BalancedBroker[], partitions: readonly BalancedPartition[]) {
+  /** `brokers` are those that may hold replicas. */
+  constructor({ brokers, partitions, hosts }: ClusterState) {
     const totalBytes = partitions.reduce((sum, { bytes }) => sum + bytes, 0)
     // The constant part of the weight is an integer, so that sums of weights do not depend on the order of additions.
     const extra = Math.max(1, Math.round((EMPTY_WEIGHT * totalBytes) / Math.max(1, partitions.length)))
-    this.#holders = new Map(brokers.map((broker) => [broker.id, holderOf(broker)]))
+    this.#holders = holdersOf(brokers)
+    this.#hosts = hosts ?? new Map(brokers.map(({ id, host }) => [id, host]))
     this.#partitions = partitions.map(({ topic, bytes, isMoving, replicas, leader }) => {
       const offlineCount = replicas.filter((id) => !this.#holders.has(id)).length
       // Replicas are copied from the leader, so a move without a leader would never complete.
@@ -95,7 +103,7 @@ export class Placement {
 
   /** The total weight that may still be copied to this broker. */
   capacityOf(id: number): number {
-    return this.#holders.get(id)!.capacity
+    return this.#holders.get(id)!.disk.capacity
   }
 
   /** Returns a counter that increases whenever the broker gains or loses a replica. */
@@ -115,7 +123,7 @@ export class Placement {
     return this.#partitions[index]!.isFixed
   }
 
-  /** Whether the move is possible and keeps the partition in as many racks as before. */
+  /** Whether the move is possible and keeps the partition on as many hosts and racks as before. */
   mayMove(index: number, from: number, to: number): boolean {
     return this.#mayMove(index, this.#holders.get(from)!, this.#holders.get(to)!)
   }
@@ -134,18 +142,18 @@ export class Placement {
   }
 
   /**
-   * Moves a replica off a broker. The target is the broker that spreads the partition over the most racks, and ties go to the least loaded
-   * broker. Returns false if no broker can host the replica.
+   * Moves a replica off a broker. The target is the broker that spreads the partition best, and ties go to the least loaded broker. Returns
+   * false if no broker can host the replica with a spread of at least `spreadMin`.
    */
-  moveOffBroker(index: number, from: number): boolean {
-    let best: { holder: Holder; racks: number } | null = null
+  moveOffBroker(index: number, from: number, spreadMin = 0): boolean {
+    let best: { holder: Holder; spread: number } | null = null
     for (const holder of this.#holders.values()) {
       if (holder.id === from || this.replicasOf(index).includes(holder.id) || !this.#hasCapacity(index, holder))
         continue
-      const racks = this.#racksWith(index, from, holder)
+      const spread = this.#spreadOf(this.replicasOf(index).map((id) => (id === from ? holder.id : id)))
       const isBetter =
-        best === null || racks > best.racks || (racks === best.racks && holder.weight < best.holder.weight)
-      if (isBetter) best = { holder, racks }
+        best === null || spread > best.spread || (spread === best.spread && holder.weight < best.holder.weight)
+      if (isBetter && spread >= spreadMin) best = { holder, spread }
     }
     if (best !== null) this.#move(index, from, best.holder)
     return best !== null
@@ -154,15 +162,23 @@ export class Placement {
   /** Among the brokers that lack disk space for the partition, returns the broker with the smallest shortfall. */
   smallestShortfall(index: number): { readonly broker: number; readonly bytes: number } | null {
     const others = [...this.#holders.values()].filter(({ id }) => !this.replicasOf(index).includes(id))
-    const lacks = others.map(({ id, capacity }) => ({ broker: id, bytes: Math.ceil(this.weightOf(index) - capacity) }))
+    const lacks = others.map(({ id, disk }) => ({ broker: id, bytes: Math.ceil(this.weightOf(index) - disk.capacity) }))
     return lacks.sort((a, b) => a.bytes - b.bytes)[0] ?? null
   }
 
-  /** Moves a replica to an unused rack for each partition that has two replicas in the same rack. */
-  spreadOverRacks(): void {
+  /** Whether the partition has several replicas on one host. */
+  sharesHost(index: number): boolean {
+    const replicas = this.replicasOf(index)
+    return new Set(replicas.map(this.#hostOf)).size < replicas.length
+  }
+
+  /** Moves a replica to an unused host or rack for each partition that has two replicas in one. */
+  spread(): void {
     for (const [index, { replicas, isFixed, offlineCount }] of this.#partitions.entries()) {
       if (isFixed || offlineCount > 0) continue
-      for (let steps = replicas.length; steps > 0; steps--) if (!this.#spreadOne(index)) break
+      for (const domainOf of [this.#hostOf, this.#rackOf]) {
+        for (let steps = replicas.length; steps > 0; steps--) if (!this.#spreadOne(index, domainOf)) break
+      }
     }
   }
 
@@ -255,55 +271,41 @@ export class Placement {
   #mayMove(index: number, from: Holder, to: Holder): boolean {
     const { replicas, isFixed, offlineCount } = this.#partitions[index]!
     if (isFixed || offlineCount > 0 || replicas.includes(to.id) || !this.#hasCapacity(index, to)) return false
-    let [isLeft, isNew] = [from.rack !== to.rack, true]
-    for (const id of replicas) {
-      if (id === from.id) continue
-      const rack = this.#rackOf(id)
-      if (rack === from.rack) isLeft = false
-      if (rack === to.rack) isNew = false
-    }
-    return !isLeft || isNew
+    const move = { from: from.id, to: to.id }
+    return keepsDomains(replicas, move, this.#rackOf) && keepsDomains(replicas, move, this.#hostOf)
   }
 
   /** Whether the partition fits on the broker. Outgoing replicas free no space, because they are deleted only a minute after the move. */
   #hasCapacity(index: number, to: Holder): boolean {
     const { original, weight } = this.#partitions[index]!
-    return original.includes(to.id) || weight <= to.capacity
+    return original.includes(to.id) || weight <= to.disk.capacity
   }
 
-  #spreadOne(index: number): boolean {
+  #spreadOne(index: number, domainOf: Domain): boolean {
     const { replicas } = this.#partitions[index]!
-    const taken = replicas.map((id) => this.#rackOf(id))
-    // Move the last replica in a shared rack, because the first replica is the preferred leader.
+    const taken = replicas.map(domainOf)
+    // Move the last replica in a shared domain, because the first replica is the preferred leader.
     const doubled = replicas.findLast((id, i) => this.#holders.has(id) && taken.indexOf(taken[i]!) !== i)
-    const isFree = Array.from(this.#holders.values()).some(({ rack }) => !taken.includes(rack))
-    return doubled !== undefined && isFree && this.moveOffBroker(index, doubled)
+    if (doubled === undefined || this.#holders.keys().every((id) => taken.includes(domainOf(id)))) return false
+    return this.moveOffBroker(index, doubled, this.#spreadOf(replicas) + 1)
   }
 
-  /** Returns the number of racks that the partition would span if `to` replaced `from`. */
-  #racksWith(index: number, from: number, to: Holder): number {
-    return this.#racks(this.replicasOf(index).map((id) => (id === from ? to.id : id)))
-  }
-
-  #racks(replicas: readonly number[]): number {
-    return new Set(replicas.map((id) => this.#rackOf(id))).size
-  }
-
-  #rackOf(id: number): string {
-    return this.#holders.get(id)?.rack ?? ownRack(id)
+  /** A number that grows with the hosts of the replicas, and for equally many hosts with their racks. */
+  #spreadOf(replicas: readonly number[]): number {
+    return new Set(replicas.map(this.#hostOf)).size * replicas.length + new Set(replicas.map(this.#rackOf)).size
   }
 
   #move(index: number, from: number, to: Holder): void {
     const { replicas, original, topic, weight } = this.#partitions[index]!
     replicas[replicas.indexOf(from)] = to.id
-    if (!original.includes(to.id)) to.capacity -= weight
+    if (!original.includes(to.id)) to.disk.capacity -= weight
     this.#changes++
     const holder = this.#holders.get(from)
     if (holder === undefined) this.#partitions[index]!.offlineCount--
     else {
       holder.held.splice(this.#indexIn(holder, index), 1)
       holder.weight -= weight
-      if (!original.includes(from)) holder.capacity += weight
+      if (!original.includes(from)) holder.disk.capacity += weight
       holder.version++
       holder.topics.set(topic, holder.topics.get(topic)! - 1)
     }
@@ -330,18 +332,37 @@ export class Placement {
   }
 }
 
-function holderOf({ id, rack, host, freeBytes: capacity = Number.POSITIVE_INFINITY }: BalancedBroker): Holder {
-  return {
-    id,
-    rack: rack ?? (host === undefined ? ownRack(id) : `\0${host}`),
-    weight: 0,
-    capacity,
-    version: 0,
-    held: [],
-    topics: new Map(),
+/** Whether the replicas span as many domains after the move as before. */
+function keepsDomains(replicas: readonly number[], move: { from: number; to: number }, domainOf: Domain): boolean {
+  const [from, to] = [domainOf(move.from), domainOf(move.to)]
+  let [isLeft, isNew] = [from !== to, true]
+  for (const id of replicas) {
+    if (id === move.from) continue
+    const domain = domainOf(id)
+    if (domain === from) isLeft = false
+    if (domain === to) isNew = false
   }
+  return !isLeft || isNew
 }
 
-function ownRack(id: number): string {
+function holdersOf(brokers: readonly BalancedBroker[]): Map<number, Holder> {
+  const disks = new Map<string | number, Holder['disk']>()
+  return new Map(
+    brokers.map(({ id, rack, host, disk, freeBytes: capacity = Number.POSITIVE_INFINITY }) => [
+      id,
+      {
+        id,
+        rack: rack ?? (host === undefined ? ownDomain(id) : `\0${host}`),
+        weight: 0,
+        disk: getOrInsert(disks, disk ?? id, () => ({ capacity })),
+        version: 0,
+        held: [],
+        topics: new Map(),
+      },
+    ]),
+  )
+}
+
+function ownDomain(id: number): string {
   return `\0${id}`
 }

@@ -119,9 +119,9 @@ test('draining removes all replicas from a broker, and fails if no other broker 
   fc.assert(
     fc.property(clusters, (state) => {
       try {
-        const plan = planBalance(state, { drain: 1 })
+        const plan = planBalance(state, { drain: [1] })
         assert.ok(after(state, plan).partitions.every(({ replicas }) => !replicas.includes(1)))
-        assert.deepEqual(planBalance(after(state, plan), { drain: 1 }).moves, [])
+        assert.deepEqual(planBalance(after(state, plan), { drain: [1] }).moves, [])
       } catch (error) {
         if (!(error instanceof TooFewBrokersError)) throw error
         const others = state.brokers.length - 1
@@ -151,8 +151,8 @@ test('finds a move that becomes possible only after a replica on a third broker 
     racks,
     held.map(([leader, bytes, ...others]) => ({ replicas: [leader, ...others], bytes })),
   )
-  const plan = planBalance(state, { drain: 1 })
-  assert.deepEqual(planBalance(after(state, plan), { drain: 1 }).moves, [])
+  const plan = planBalance(state, { drain: [1] })
+  assert.deepEqual(planBalance(after(state, plan), { drain: [1] }).moves, [])
 })
 
 test('moves only enough data to give a new broker its share of bytes and leaders', () => {
@@ -226,7 +226,7 @@ test('balances empty partitions, and spreads the partitions of each topic over a
 test('leaves a replica on an offline broker in place, unless that broker is drained', () => {
   const state = stateOf([null, null], [{ replicas: [9, 1] }, { replicas: [2, 1] }])
   assert.ok(planBalance(state).moves.every(({ to, from }) => to.includes(9) === from.includes(9)))
-  const drained = after(state, planBalance(state, { drain: 9 }))
+  const drained = after(state, planBalance(state, { drain: [9] }))
   assert.deepEqual(
     drained.partitions.map(({ replicas }) => replicas.toSorted()),
     [
@@ -238,9 +238,9 @@ test('leaves a replica on an offline broker in place, unless that broker is drai
 
 test('a replica of an internal topic may stay on a drained broker if another replica is in sync', () => {
   const stateWith = (inSync: number[]) => stateOf([null, null], [{ replicas: [1, 2], inSync }, { replicas: [1] }])
-  const { moves, kept } = planBalance(stateWith([1, 2]), { drain: 1 })
+  const { moves, kept } = planBalance(stateWith([1, 2]), { drain: [1] })
   assert.deepEqual([moves.map(({ partition, to }) => [partition, to]), kept], [[[1, [2]]], 1])
-  assert.throws(() => planBalance(stateWith([1]), { drain: 1 }), TooFewBrokersError)
+  assert.throws(() => planBalance(stateWith([1]), { drain: [1] }), TooFewBrokersError)
 })
 
 test('does not plan a move that would have to wait for an offline broker', () => {
@@ -266,10 +266,10 @@ test('respects the free space of brokers, and rejects an impossible drain before
     const state = stateOf([null, null, null], partitions)
     return { ...state, brokers: state.brokers.map((broker) => ({ ...broker, freeBytes })) }
   }
-  const { moves } = planBalance(stateWith(2500), { drain: 3 })
+  const { moves } = planBalance(stateWith(2500), { drain: [3] })
   assert.equal(moves.filter(({ bytes }) => bytes > 0).length, 40)
   assert.throws(
-    () => planBalance(stateWith(1500), { drain: 3 }),
+    () => planBalance(stateWith(1500), { drain: [3] }),
     (error) =>
       error instanceof TooFewBrokersError && /free space \([12]\) is short by.*free up space/.test(error.message),
   )
@@ -294,7 +294,7 @@ test('a plan never exceeds the free disk space of a broker', () => {
 test('does not move a leaderless partition, and reports it if its broker is being drained', () => {
   const state = stateOf([null, null], [...Array.from({ length: 4 }, () => ({ leader: -1 })), { replicas: [1] }])
   assert.ok(planBalance(state).moves.every(({ partition }) => partition === 4))
-  const { moves, leaderless, kept } = planBalance(state, { drain: 1 })
+  const { moves, leaderless, kept } = planBalance(state, { drain: [1] })
   assert.deepEqual([moves.map(({ partition }) => partition), leaderless.length, kept], [[4], 4, 0])
 })
 
@@ -317,7 +317,7 @@ test('balances 10,000 partitions across 20 brokers when a broker joins or leaves
   const plan = planBalance(state)
   for (const { plan: one, count } of [
     { plan, count: 20 },
-    { plan: planBalance(after(state, plan), { drain: 7 }), count: 19 },
+    { plan: planBalance(after(state, plan), { drain: [7] }), count: 19 },
   ]) {
     const rows = one.after.filter(({ replicas }) => replicas > 0)
     assert.equal(rows.length, count)

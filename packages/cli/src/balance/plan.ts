@@ -3,8 +3,8 @@
  * is a pure function that takes the cluster state and returns a list of moves. execution.ts executes them.
  *
  * The steps, each of which preserves the result of the earlier ones:
- * 1. Move all replicas off the drained broker, except those in `BalancePlan.kept` and `BalancePlan.leaderless`.
- * 2. Spread each partition over as many racks as possible.
+ * 1. Move all replicas off the drained brokers, except those in `BalancePlan.kept` and `BalancePlan.leaderless`.
+ * 2. Spread each partition over as many hosts and racks as possible.
  * 3. Balance the bytes.
  * 4. Balance the leaders: by reordering replicas, and if that is not enough, by moving small replicas.
  *
@@ -49,6 +49,8 @@ export interface BalancePlan {
   readonly kept: number
   /** Partitions that stay on the drained broker because they have no leader to replicate from. */
   readonly leaderless: readonly BalancedPartition[]
+  /** The number of partitions that have several replicas on one host after the moves. It is 0 if the whole cluster is on one host. */
+  readonly sharingHost: number
 }
 
 const ROUNDS_MAX = 10
@@ -56,23 +58,31 @@ const ROUNDS_MAX = 10
 /** Thrown if too few brokers remain for the replicas of a partition, or if the remaining brokers have too little disk space. */
 export class TooFewBrokersError extends Error {}
 
-/** Computes the plan. Throws TooFewBrokersError if the broker cannot be drained. */
-export function planBalance(state: ClusterState, options: { readonly drain?: number } = {}): BalancePlan {
-  const drained = options.drain ?? null
-  const brokers = state.brokers.filter(({ id }) => id !== drained)
-  const placement = new Placement(brokers, state.partitions)
+/** Computes the plan. Throws TooFewBrokersError if a broker cannot be drained. */
+export function planBalance(state: ClusterState, options: { readonly drain?: readonly number[] } = {}): BalancePlan {
+  const { drain: drained = [] } = options
+  const isDrained = (id: number): boolean => drained.includes(id)
+  const brokers = state.brokers.filter(({ id }) => !isDrained(id))
+  const placement = new Placement({ ...state, brokers })
   if (brokers.length > 0) {
-    if (drained !== null) drain(placement, state, drained)
-    placement.spreadOverRacks()
+    drain(placement, state, drained)
+    placement.spread()
     even(placement, brokers)
-  } else if (drained !== null && state.partitions.some(({ replicas }) => replicas.includes(drained))) {
-    throw new TooFewBrokersError(`Cannot drain broker ${drained}: no other broker is running`)
+  } else if (state.partitions.some(({ replicas }) => replicas.some(isDrained))) {
+    throw new TooFewBrokersError(`Cannot drain ${brokersText(drained)}: no other broker is running`)
   }
   const moves = state.partitions.flatMap((partition, index) => moveOf(partition, placement.replicasOf(index)))
-  const left = state.partitions.filter((_, index) => drained !== null && placement.replicasOf(index).includes(drained))
+  const left = state.partitions.filter((_, index) => placement.replicasOf(index).some(isDrained))
   const leaderless = left.filter(({ leader }) => leader < 0)
   const kept = left.length - leaderless.length
-  return { moves, before: loads(state, null), after: loads(state, placement), kept, leaderless }
+  const isOneHost = new Set(state.hosts?.values() ?? state.brokers.map(({ host }) => host)).size === 1
+  const sharingHost = isOneHost ? 0 : state.partitions.filter((_, index) => placement.sharesHost(index)).length
+  return { moves, before: loads(state, null), after: loads(state, placement), kept, leaderless, sharingHost }
+}
+
+/** Names brokers in a message. */
+export function brokersText(ids: readonly number[]): string {
+  return `${ids.length === 1 ? 'broker' : 'brokers'} ${ids.join(', ')}`
 }
 
 /** Repeats the steps until nothing changes, because moving a leader may make other moves possible. */
@@ -86,14 +96,14 @@ function even(placement: Placement, brokers: readonly BalancedBroker[]): void {
   }
 }
 
-/** Moves all replicas off the broker, largest first, so that the small replicas can fill the remaining space. */
-function drain(placement: Placement, { partitions }: ClusterState, drained: number): void {
+/** Moves all replicas off the brokers, largest first, so that the small replicas can fill the remaining space. */
+function drain(placement: Placement, { partitions }: ClusterState, drained: readonly number[]): void {
   const held = partitions.flatMap(({ replicas, bytes, leader }, index) =>
-    replicas.includes(drained) && leader >= 0 ? [{ index, bytes }] : [],
+    replicas.filter((id) => drained.includes(id) && leader >= 0).map((from) => ({ index, bytes, from })),
   )
-  for (const { index } of held.sort((a, b) => b.bytes - a.bytes || a.index - b.index)) {
+  for (const { index, from } of held.sort((a, b) => b.bytes - a.bytes || a.index - b.index)) {
     const { topic, partition, replicas, inSync = [] } = partitions[index]!
-    if (placement.moveOffBroker(index, drained) || inSync.some((id) => id !== drained)) continue
+    if (placement.moveOffBroker(index, from) || inSync.some((id) => !drained.includes(id))) continue
     const shortfall = placement.smallestShortfall(index)
     const help =
       inSync.length > 0
@@ -104,7 +114,7 @@ function drain(placement: Placement, { partitions }: ClusterState, drained: numb
         ? `has ${replicas.length} replicas, and no other broker can take the drained replica: ${help}`
         : `needs ${bytesText(partitions[index]!.bytes)}, and the broker with the most free space (${shortfall.broker}) is short by ` +
           `${bytesText(shortfall.bytes)} (a tenth of each disk is reserved): free up space there, or start another broker`
-    throw new TooFewBrokersError(`Cannot drain broker ${drained}: "${topic}-${partition}" ${reason}`)
+    throw new TooFewBrokersError(`Cannot drain broker ${from}: "${topic}-${partition}" ${reason}`)
   }
 }
 

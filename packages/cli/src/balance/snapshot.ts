@@ -10,6 +10,7 @@ import {
   type RunningReassignment,
 } from '@ottla/client/admin'
 import { brokerHosts } from '@ottla/insight/cluster'
+import { listBrokers } from '../registered-brokers.ts'
 import type { BalancedBroker, BalancedPartition, ClusterState } from './cluster-state.ts'
 
 export interface Snapshot {
@@ -25,7 +26,8 @@ export async function readCluster(client: Client, { signal }: { readonly signal:
   const options = { signal }
   // Refresh the metadata first, because the client needs the address of a broker that has just joined.
   await client.metadata.refresh(options)
-  const { brokers } = await describeCluster(client, options)
+  const registered = await listBrokers(client, signal)
+  const brokers = registered.filter(({ isFenced }) => isFenced !== true)
   const topics = await listTopics(client, options)
   const running = await listPartitionReassignments(client, options)
   const nodeIds = brokers.map(({ nodeId }) => nodeId)
@@ -49,13 +51,18 @@ export async function readCluster(client: Client, { signal }: { readonly signal:
     }),
   )
   const rooms = freeBytesByBroker(directories)
-  const hosts = await brokerHosts(client, brokers)
+  const hosts = await brokerHosts(client, registered)
+  const hasSeveralHosts = new Set(hosts.values()).size > 1
   const known = brokers.map(({ nodeId: id, rack }): BalancedBroker => {
     const host = hosts.get(id)!
     const freeBytes = rooms.get(id)
-    return freeBytes === undefined ? { id, rack, host } : { id, rack, host, freeBytes }
+    if (freeBytes === undefined) return { id, rack, host }
+    if (freeBytes === NO_CAPACITY || !hasSeveralHosts) return { id, rack, host, freeBytes }
+    // The brokers of a host are taken to share their disks if these have the same sizes.
+    const sizes = directories.filter(({ nodeId }) => nodeId === id).map(({ totalBytes }) => totalBytes)
+    return { id, rack, host, freeBytes, disk: `${host} ${sizes}` }
   })
-  return { state: { brokers: known, partitions }, running }
+  return { state: { brokers: known, hosts, partitions }, running }
 }
 
 /** The fraction of each disk that is reserved for records that arrive while replicas are copied. */

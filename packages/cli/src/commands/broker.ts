@@ -8,6 +8,7 @@ import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.t
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
 import { bytesText, json, table } from '../output.ts'
+import { checkSelection, selectedBrokers } from '../registered-brokers.ts'
 import { retryChange } from '../retry-change.ts'
 
 /** Throws NotFoundError if one of these brokers is not in the cluster. */
@@ -98,8 +99,18 @@ export async function disks(
   throwFirst([...(options.json === true ? [] : directories.map(({ error }) => error)), ...errors])
 }
 
-export async function unregister(context: CommandContext, broker: number, options: BrokerOptions): Promise<void> {
-  await using client = await context.openClient(options.bootstrap)
+export async function unregister(
+  context: CommandContext,
+  ids: readonly number[],
+  { bootstrap, host }: BrokerOptions & { readonly host?: string },
+): Promise<void> {
+  checkSelection({ ids, host })
+  await using client = await context.openClient(bootstrap)
+  const brokers = await selectedBrokers(client, { ids, host, signal: context.signal })
+  for (const broker of brokers) await unregisterOne(context, client, broker)
+}
+
+async function unregisterOne(context: CommandContext, client: Client, broker: number): Promise<void> {
   const { signal } = context
   await retryChange(
     client,

@@ -6,7 +6,14 @@
  */
 import type { Client } from '@ottla/client'
 import { UsageError } from '../arguments.ts'
-import { type BalancePlan, type BrokerLoad, type Move, planBalance, TooFewBrokersError } from '../balance/plan.ts'
+import {
+  type BalancePlan,
+  type BrokerLoad,
+  brokersText,
+  type Move,
+  planBalance,
+  TooFewBrokersError,
+} from '../balance/plan.ts'
 import { BalanceProgress } from '../balance/progress.ts'
 import { retryDuringOutage } from '../balance/retries.ts'
 import { runMoves } from '../balance/run-moves.ts'
@@ -14,7 +21,7 @@ import { keyOf, readCluster, type Snapshot } from '../balance/snapshot.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError } from '../exit-codes.ts'
 import { bytesText, type Cell, countOf, json, table } from '../output.ts'
-import { registeredBrokers } from '../registered-brokers.ts'
+import { type BrokerSelection, checkSelection, registeredBrokers, selectedBrokers } from '../registered-brokers.ts'
 
 export interface BalanceOptions extends BrokerOptions {
   readonly execute?: boolean
@@ -39,19 +46,30 @@ export async function plan(context: CommandContext, options: BalanceOptions): Pr
 }
 
 export async function balance(context: CommandContext, options: BalanceOptions): Promise<void> {
-  await planAndMove(context, options, null)
+  await planAndMove(context, options, { ids: [], host: undefined })
 }
 
-export async function drain(context: CommandContext, broker: number, options: BalanceOptions): Promise<void> {
-  await planAndMove(context, options, broker)
+export async function drain(
+  context: CommandContext,
+  ids: readonly number[],
+  options: BalanceOptions & { readonly host?: string },
+): Promise<void> {
+  const selection = { ids, host: options.host }
+  checkSelection(selection)
+  await planAndMove(context, options, selection)
 }
 
-async function planAndMove(context: CommandContext, options: BalanceOptions, drained: number | null): Promise<void> {
+async function planAndMove(
+  context: CommandContext,
+  options: BalanceOptions,
+  selection: BrokerSelection,
+): Promise<void> {
   const { execute = false, throttle } = options
   if (throttle !== undefined && !execute) throw new UsageError('--throttle needs --execute')
   await using client = await context.openClient(options.bootstrap)
+  const drained = await selectedBrokers(client, { ...selection, signal: context.signal })
   const snapshot = await readCluster(client, context)
-  if (drained !== null) await checkExists(context, { client, snapshot, drained })
+  for (const id of drained) await checkExists(context, { client, snapshot, drained: id })
   const work = { snapshot, plan: planOf(snapshot, drained) }
   if (options.json === true && !execute) await print(context, json({ executed: false, ...shownOf(work) }))
   if (options.json !== true) await show(context, work, { execute, drained })
@@ -60,7 +78,7 @@ async function planAndMove(context: CommandContext, options: BalanceOptions, dra
   const { rounds, moves, last } = await moveAll(context, work, moving)
   const outcome = { executed: true, ...shownOf(work), rounds, moves, after: last.plan.before }
   if (options.json === true) await print(context, json(outcome))
-  if (drained !== null) checkEmpty(last, drained)
+  checkEmpty(last, drained)
 }
 
 /** A snapshot omits a stopped broker without replicas, so this is checked only before the first move. */
@@ -74,25 +92,29 @@ async function checkExists(
   throw new NotFoundError(`Broker ${drained} does not exist: run "ottla cluster" to list the brokers`)
 }
 
-/** Throws if the drained broker still has replicas, so that a script can rely on the exit code before it stops the broker. */
-function checkEmpty({ snapshot: { state, running }, plan: { kept, leaderless } }: Work, drained: number): void {
-  const held = [...state.partitions, ...running].filter(({ replicas }) => replicas.includes(drained))
+/** Throws if a drained broker still has replicas, so that a script can rely on the exit code before it stops the broker. */
+function checkEmpty(
+  { snapshot: { state, running }, plan: { kept, leaderless } }: Work,
+  drained: readonly number[],
+): void {
+  const held = [...state.partitions, ...running].filter(({ replicas }) => replicas.some((id) => drained.includes(id)))
   const count = new Set(held.map(keyOf)).size - kept
   if (count === 0) return
+  const subject = drained.length === 1 ? `Broker ${drained} still has` : `Brokers ${drained.join(', ')} still have`
   if (count === leaderless.length) {
     throw new CommandError(
-      `Broker ${drained} still has replicas of ${count} partitions that have no leader to replicate from: ` +
+      `${subject} replicas of ${count} partitions that have no leader to replicate from: ` +
         `${leaderless.map(keyOf).join(', ')}\nStart a broker that hosts one of their replicas, or delete their topics`,
     )
   }
   throw new CommandError(
-    `Broker ${drained} still has replicas of ${count} partitions. Run again: ottla cluster drain ${drained} --execute`,
+    `${subject} replicas of ${count} partitions. Run again: ottla cluster drain ${drained.join(' ')} --execute`,
   )
 }
 
 async function readAndPlan(
   context: CommandContext,
-  { client, drained }: { readonly client: Client; readonly drained: number | null },
+  { client, drained }: { readonly client: Client; readonly drained: readonly number[] },
 ): Promise<Work> {
   const snapshot = await readCluster(client, context)
   return { snapshot, plan: planOf(snapshot, drained) }
@@ -100,7 +122,7 @@ async function readAndPlan(
 
 interface MoveOptions {
   readonly client: Client
-  readonly drained: number | null
+  readonly drained: readonly number[]
   readonly bytesPerSecond: number | null
   readonly json?: boolean | undefined
 }
@@ -119,7 +141,7 @@ async function moveAll(
   const progress = new BalanceProgress(context.streams, context.clock)
   const outage = { signal: context.signal, onRetry: (error: Error) => progress.reportRetry(error) }
   const { drained } = options
-  const again = `ottla cluster ${drained === null ? 'balance' : `drain ${drained}`} --execute`
+  const again = `ottla cluster ${drained.length === 0 ? 'balance' : `drain ${drained.join(' ')}`} --execute`
   for (let rounds = 1; ; rounds++) {
     done += await runMoves(context, work, { ...options, again, progress })
     moves.push(...work.plan.moves)
@@ -140,8 +162,7 @@ async function moveAll(
   }
 }
 
-function planOf({ state }: Snapshot, drained: number | null): BalancePlan {
-  if (drained === null) return planBalance(state)
+function planOf({ state }: Snapshot, drained: readonly number[]): BalancePlan {
   try {
     return planBalance(state, { drain: drained })
   } catch (error) {
@@ -157,7 +178,7 @@ function shownOf({ snapshot: { running }, plan: { moves, before, after } }: Work
 async function show(
   context: CommandContext,
   { snapshot, plan }: Work,
-  { execute, drained }: { readonly execute: boolean; readonly drained: number | null },
+  { execute, drained }: { readonly execute: boolean; readonly drained: readonly number[] },
 ): Promise<void> {
   const { moves, before, after } = plan
   await print(context, table(LOAD_COLUMNS, loadRows(before, after)))
@@ -170,21 +191,26 @@ async function show(
   ])
   if (moves.length > 0) await print(context, `\n${table(['TOPIC', 'PARTITION', 'FROM', 'TO', 'TO COPY'], rows)}`)
   const there = new Set(snapshot.state.brokers.map(({ id }) => id))
-  const offline = after.map(({ broker }) => broker).filter((id) => id !== drained && !there.has(id))
+  const offline = after.map(({ broker }) => broker).filter((id) => !drained.includes(id) && !there.has(id))
   if (offline.length > 0)
     await print(
       context,
-      `Brokers that are not running: ${offline.join(', ')}. Their partitions will not be moved. To move them: ottla cluster drain ${offline[0]} --execute\n`,
+      `Brokers that are not running: ${offline.join(', ')}. Their partitions will not be moved. To move them: ottla cluster drain ${offline.join(' ')} --execute\n`,
     )
   if (plan.kept > 0)
     await print(
       context,
-      `${plan.kept} replicas of internal topics stay on broker ${drained}: no other broker can host them. Their records are fully replicated elsewhere.\n`,
+      `${plan.kept} replicas of internal topics stay on ${brokersText(drained)}: no other broker can host them. Their records are fully replicated elsewhere.\n`,
     )
   if (plan.leaderless.length > 0)
     await print(
       context,
-      `These partitions have no leader, so they stay on broker ${drained}: ${plan.leaderless.map(keyOf).join(', ')}.\n`,
+      `These partitions have no leader, so they stay on ${brokersText(drained)}: ${plan.leaderless.map(keyOf).join(', ')}.\n`,
+    )
+  if (plan.sharingHost > 0)
+    await print(
+      context,
+      `Partitions that will have several replicas on one host: ${plan.sharingHost}. With acks=all, all copies of a record can then be on that host. Add or start a host, or lower the replication factor.\n`,
     )
   const unreported = snapshot.state.brokers.filter(({ freeBytes }) => freeBytes === undefined).map(({ id }) => id)
   if (moves.length > 0 && unreported.length > 0)
