@@ -152,7 +152,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     {
       name: 'etcd: brokers',
       files: [
-        ...within('tests/chaos', 'etcd/broker', 'etcd/cluster', 'etcd/recovery', 'growth/growth'),
+        ...within('tests/chaos', 'etcd/broker', 'etcd/cluster', 'etcd/host', 'etcd/recovery', 'growth/growth'),
         'tests/compat/secrets',
       ],
       cores: 0.5,

@@ -49,6 +49,8 @@ export function checkClusterOptions(options: LocalClusterOptions): void {
   for (const name of [...PER_BROKER_SETTINGS, ...(hasExternalStore(options) ? [] : IDS)]) {
     if (name in settings) throw new ConfigError([`Cannot set "${name}" when starting multiple brokers together`])
   }
+  if (configFor(optionsOfBroker(options, 1)).config.int('brokers.per.host') > 1)
+    throw new ConfigError(['Cannot use --brokers together with brokers.per.host: remove --brokers'])
   if (port + brokers - 1 > PORT_MAX)
     throw new ConfigError([`Cannot listen on consecutive ports from ${port}: the last port would be out of range`])
   const problem = brokers === 1 ? null : problemBetweenBrokers(configFor(optionsOfBroker(options, 1)).config)
@@ -155,12 +157,16 @@ function namedListeners(options: StartOptions, id: number): StartOptions['settin
   const { listeners } = configFor(options).config
   const isOfFile = options.settings?.['listeners'] === undefined
   if (isOfFile && listeners.every(({ securityProtocol }) => securityProtocol === 'PLAINTEXT')) return null
-  const portOffset = (id - 1) * stepBetween(listeners) + 1
+  return movedListeners(listeners, (id - 1) * stepBetween(listeners))
+}
+
+/** Returns the settings of these listeners on higher ports. */
+export function movedListeners(listeners: readonly Listener[], offset: number): StartOptions['settings'] & {} {
   const textOf = (addressOf: (listener: Listener) => [host: string, port: number]): string =>
     listeners
       .map((listener) => {
         const [host, port] = addressOf(listener)
-        return `${listener.name}://${bracketed(host)}:${portAfter(port, portOffset)}`
+        return `${listener.name}://${bracketed(host)}:${movedPort(port, offset)}`
       })
       .join(',')
   return {
@@ -193,7 +199,12 @@ function advertisedBy(options: StartOptions, id: number): string {
   return `${bracketed(advertisedHost)}:${portAfter(advertisedPort, id)}`
 }
 
-/** Returns the port of the broker with this id. Port 0 stays 0, which selects a free port. */
+/** Returns the port of the broker with this id. */
 function portAfter(first: number, id: number): number {
-  return first === 0 ? 0 : first + id - 1
+  return movedPort(first, id - 1)
+}
+
+/** Port 0 stays 0, which selects a free port. */
+export function movedPort(port: number, offset: number): number {
+  return port === 0 ? 0 : port + offset
 }

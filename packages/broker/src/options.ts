@@ -14,6 +14,14 @@ export {
   withListenersOfFiles,
 } from './cluster-options.ts'
 export { portsFor } from './default-ports.ts'
+export type { AdminPages } from './metrics/server.ts'
 export { BrowserConnections, type HttpOwner, NO_CONSOLE } from './network/browser-connections.ts'
 export type { SchemaIds, SchemaRules, SchemaUse } from './partition/leader/schema-ids.ts'
-export { bracketed, configFor, type HttpServices, httpUrl, type StartOptions } from './start-options.ts'
+export {
+  bracketed,
+  configFor,
+  type HttpServices,
+  httpUrl,
+  type Retirement,
+  type StartOptions,
+} from './start-options.ts'

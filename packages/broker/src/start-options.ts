@@ -24,6 +24,7 @@ import type { MetadataStore, SupportedFeature } from '@ottla/metadata'
 import type { TailBudget } from '@ottla/storage'
 import type { JournalLimits } from '@ottla/storage/journal'
 import type { ForwardedPrincipal } from './handlers/request/forwarded-principal.ts'
+import type { AdminPages } from './metrics/server.ts'
 import type { HttpOwner } from './network/browser-connections.ts'
 import type { SchemaIds } from './partition/leader/schema-ids.ts'
 import type { Partition } from './partition/partition.ts'
@@ -73,8 +74,24 @@ export interface StartOptions {
    * @internal
    */
   readonly onHold?: (broker: HeldBroker) => void
+  /** Takes the broker's probes and metrics, and returns those that `http` serves. @internal */
+  readonly adminPages?: (own: AdminPages) => AdminPages
+  /** Returns whether the process has been asked to stop, which it may know before it disposes the broker. @internal */
+  readonly isShuttingDown?: () => boolean
+  /** The ids that this host is about to give to empty directories. The startup fails if another host has one of them. @internal */
+  readonly newNodeIds?: readonly number[]
+  /** Makes the broker leave the cluster once it has no replicas. @internal */
+  readonly retirement?: Retirement
   /** Overrides the broker's external dependencies, such as the clock, disk and network. @internal */
   readonly ports?: Partial<BrokerPorts>
+}
+
+/** See lifecycle/retirement.ts. @internal */
+export interface Retirement {
+  /** Called when the broker has no replicas left. Its owner must then dispose it. */
+  readonly onDrained: () => void
+  /** Called during that shutdown, once the broker is unregistered. Its log directories are then obsolete. */
+  readonly onUnregistered: (directories: readonly string[]) => void
 }
 
 /** A broker that waits for `ottla cluster recover`. @internal */

@@ -21,6 +21,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'broker.rack': 'The rack or availability zone of this broker. Replicas are spread across racks.',
   'broker.session.timeout.ms':
     'A broker is fenced when it has not renewed its lease for this time, or earlier if its address refuses connections.',
+  'brokers.per.host':
+    'How many brokers ottla start runs on this host of a cluster, each in its own process. Each adds 1000 to node.id, and 10 to the ports of the listeners. After the value is lowered, a broker runs until it has been drained.',
   'cluster.id.file':
     'A file outside the log directories, in which the broker records its cluster at the first start. It then refuses to create or join another cluster, as it would with a mistyped or unmounted log directory.',
   'config.providers':

@@ -7,9 +7,12 @@ const TOPIC_DEFAULTS = OTTLA_TOPIC_KEYS.flatMap(({ type, defaultValue, valid, le
   brokerSynonyms.map(({ name }) => row(type)(name, defaultValue, { update: 'cluster-wide', valid, level })),
 )
 
+export const BROKERS_PER_HOST_MAX = 64
+
 export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   ...TOPIC_DEFAULTS,
   boolean('allow.everyone.if.no.acl.found', 'false'),
+  int('brokers.per.host', '1', { min: 1, max: BROKERS_PER_HOST_MAX }),
   string('cluster.id.file', null, { valid: { nonEmpty: true } }),
   // These settings configure the console of `ottla start`.
   boolean('console.allow.anonymous', 'false'),

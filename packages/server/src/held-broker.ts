@@ -9,9 +9,10 @@ export function duringStartup({
 }: {
   readonly host: Pick<ServiceHost, 'serve'>
   readonly stopping: AbortSignal
-}): Pick<StartOptions, 'signal' | 'onHold'> {
+}): Pick<StartOptions, 'signal' | 'onHold' | 'isShuttingDown'> {
   return {
     signal: stopping,
+    isShuttingDown: () => stopping.aborted,
     onHold: (broker) => {
       const { bootstrap, port } = broker
       const traffic = async () => (await import('./supervisor/traffic-counts.ts')).trafficOf([broker])

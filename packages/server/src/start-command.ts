@@ -10,6 +10,7 @@ import { NodeDisk } from '@ottla/base/disk'
 import { availableCores, onTerminationSignal } from '@ottla/base/process'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Broker } from '@ottla/broker'
+import type { HostBroker } from '@ottla/broker/host-options'
 import type { LocalCluster } from '@ottla/broker/local-cluster'
 import {
   BROKERS_MAX,
@@ -37,7 +38,7 @@ import {
   withNamedValues,
 } from './start-arguments.ts'
 import { explained } from './start-errors.ts'
-import type { Supervisor } from './supervisor/supervisor.ts'
+import type { Supervisor, SupervisorOptions } from './supervisor/supervisor.ts'
 
 /** Fills Node's compile cache with everything that startup loads. Called during installation. */
 async function warm(): Promise<void> {
@@ -134,7 +135,12 @@ interface StartContext extends Pick<StartArguments, 'values'> {
 
 /** Starts the brokers. Their code is imported lazily, because the supervisor process does not run a broker itself. */
 async function startBrokers(options: StartOptions, context: StartContext): Promise<Started> {
-  const { values, stopping, storeThread } = context
+  const { values, storeThread } = context
+  const ofHost = values.brokers === undefined ? await hostBrokers(options) : null
+  if (ofHost !== null) {
+    await storeThread?.discard()
+    return await supervise({ ...options, brokers: ofHost.length, ofHost }, context)
+  }
   if (values.brokers === undefined) {
     const { Broker } = await import('@ottla/broker')
     const given = storeThread === null ? options : await withStoreThread(options, storeThread)
@@ -152,6 +158,20 @@ async function startBrokers(options: StartOptions, context: StartContext): Promi
     const given = values['in-process'] === true ? options : withListenersOfFiles(options)
     return await LocalCluster.start({ ...given, brokers, ...duringStartup(context) })
   }
+  return await supervise({ ...options, brokers }, context)
+}
+
+/** Returns the brokers of `brokers.per.host`, or null if there is only one. A standalone broker does not load that code. */
+async function hostBrokers(options: StartOptions): Promise<HostBroker[] | null> {
+  const { config } = configFor(options)
+  if (!config.isSet('metadata.store') && !config.isSet('brokers.per.host')) return null
+  return (await import('@ottla/broker/host-options')).brokersOfHost(options, new NodeDisk())
+}
+
+async function supervise(
+  options: StartOptions & Pick<SupervisorOptions, 'brokers' | 'ofHost'>,
+  { values, stopping }: StartContext,
+): Promise<Supervisor> {
   const { Supervisor } = await import('./supervisor/supervisor.ts')
   const { nodeChildProcesses } = await import('@ottla/base/child-processes')
   const processes = {
@@ -160,7 +180,7 @@ async function startBrokers(options: StartOptions, context: StartContext): Promi
     children: nodeChildProcesses,
     stopping,
   }
-  return await Supervisor.start({ ...options, brokers, ...processes })
+  return await Supervisor.start({ ...options, ...processes })
 }
 
 /** Adds the store thread to the options, or terminates the thread if the metadata store is external. */

@@ -67,6 +67,11 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     ],
   },
   {
+    path: `${FOLDER}/broker-hosts.ts`,
+    decides: ['elected', 'fenced'],
+    functions: ['failureDomains', 'brokersOnStoppingHosts'],
+  },
+  {
     path: `${FOLDER}/isr-plans.ts`,
     decides: ['acknowledged', 'fenced'],
     functions: ['planAlterPartitions', 'check'],
@@ -143,7 +148,14 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   {
     path: `${FOLDER}/broker-plans.ts`,
     decides: ['elected', 'fenced'],
-    functions: ['planRegisterBroker', 'hasStaleData', 'intactLogsOf', 'outdatedDirectories', 'planProducerIds'],
+    functions: [
+      'planRegisterBroker',
+      'hasStaleData',
+      'intactLogsOf',
+      'outdatedDirectories',
+      'planRetirement',
+      'planProducerIds',
+    ],
     equivalent: [
       ['() => false → () => undefined', 'Both are falsy.'],
       [
@@ -199,7 +211,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   {
     path: `${FOLDER}/controller-election.ts`,
     decides: ['elected', 'fenced'],
-    functions: ['#runElectionRound', '#isIneligible', '#deposed'],
+    functions: ['#runElectionRound', '#isIneligible', '#leavesItToOthers', '#deposed'],
     equivalent: [
       [
         '{ signal: this.#options.stopping } → {}',

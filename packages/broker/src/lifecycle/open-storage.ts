@@ -39,9 +39,16 @@ export interface BrokerStorage extends HistoryCheck {
   readonly afterLogs: AsyncDisposableStack
 }
 
+interface OpenOptions {
+  readonly ports: BrokerPorts
+  readonly lifetime: BrokerLifetime
+  /** See `StartOptions.newNodeIds`. */
+  readonly newNodeIds?: readonly number[] | undefined
+}
+
 export async function openStorage(
   { config }: LoadedConfig,
-  { ports, lifetime }: { readonly ports: BrokerPorts; readonly lifetime: BrokerLifetime },
+  { ports, lifetime, newNodeIds = [] }: OpenOptions,
 ): Promise<BrokerStorage> {
   const { disk, random } = ports
   const syncs = new SyncQueue(disk, { directories: config.logDirs })
@@ -49,6 +56,10 @@ export async function openStorage(
   const [paths, external] = [directories.map(({ path }) => path), externalStoreOf(config)]
   const storePath = external === null ? await findMetadataDirectory(paths, ports) : paths[0]!
   const opened = await lifetime.open(ports.openStore(storePath, config))
+  if (newNodeIds.length > 0) {
+    const { checkNewNodeIds } = await import('./new-node-ids.ts')
+    await lifetime.step(checkNewNodeIds(newNodeIds, { store: opened, config }))
+  }
   const isAlone = !opened.isShared
   let checked: HistoryCheck = { store: opened, copy: null, held: null }
   if (opened.isExternal === true || config.logDirs.flatMap(copyPathsIn).some((path) => disk.exists(path))) {

@@ -15,6 +15,7 @@ import {
   scramKey,
   scramUserKey,
 } from '@ottla/metadata'
+import { partitionsSharingHost } from '../cluster/controller/broker-hosts.ts'
 import type { Registration } from '../cluster/membership/registration.ts'
 import { missingStoreProblem } from '../partition/hosted-tiered-topic.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
@@ -54,7 +55,8 @@ export async function startServing(
   { loaded, ports, lifetime, previous }: Run,
 ): Promise<Serving> {
   const users = await usersToAdd(options, ports)
-  const storage = await openStorage(loaded, { ports, lifetime })
+  const retire = options.retirement && (await import('./retirement.ts')).retireWhenDrained
+  const storage = await openStorage(loaded, { ports, lifetime, newNodeIds: options.newNodeIds })
   if (storage.held !== null) {
     const { advertiseOnHold, assembleOnHold } = await import('./on-hold.ts')
     const parts = await assembleOnHold(storage, { held: storage.held, ports, lifetime })
@@ -75,7 +77,7 @@ export async function startServing(
   watchDisks(parts, registration)
   // The broker joins the controller election only now, because a controller that is still recovering its logs would block every other
   // broker.
-  parts.controller.joinElection()
+  parts.controller.joinElection(options.isShuttingDown)
   await lifetime.step(registration.serve())
   // This runs first at shutdown, so that other brokers take over the partitions while this broker still serves them. A hold leaves no
   // broker to take over.
@@ -85,6 +87,7 @@ export async function startServing(
   parts.links.publish(parts.current.image)
   lifetime.parts.use(parts.links)
   lifetime.parts.use(parts.transactions.hanging).start()
+  retire?.(parts, registration, options.retirement!)
   if (parts.checked !== null) lifetime.parts.use(parts.checked.clock).start()
   return serving
 }
@@ -141,7 +144,7 @@ async function listen(parts: Assembly, { services }: StartOptions, boundBefore: 
 }
 
 /** Starts the HTTP endpoint, and returns its port. */
-async function serveHttp({ http, services }: StartOptions, parts: Assembly): Promise<number> {
+async function serveHttp({ http, services, adminPages }: StartOptions, parts: Assembly): Promise<number> {
   // The server is loaded lazily, because most embedded brokers have no HTTP endpoint.
   const { AdminServer } = await import('../metrics/server.ts')
   const { ports, lifetime, storage, current, listeners, frames, replyBytes, limits } = parts
@@ -152,6 +155,7 @@ async function serveHttp({ http, services }: StartOptions, parts: Assembly): Pro
     port,
     ...(services && { otherPaths: (request) => services.respond(request), otherMetrics: () => services.metrics() }),
     ...(handler && { otherPaths: handler }),
+    ...(adminPages && { pages: adminPages }),
     ...(tls === true && { certificates: await listeners.httpCertificates() }),
     isReady: () => lifetime.isServing,
     replicas: () => ({ brokerId: parts.brokerId, topics: current.image.topicsById.values() }),
@@ -177,6 +181,7 @@ async function serveHttp({ http, services }: StartOptions, parts: Assembly): Pro
       eventLoopBusyMs: ports.eventLoopBusyMs,
       isCordoned: (directory) => current.config.isCordoned(directory),
       controller: parts.controller,
+      sharingHostCount: () => partitionsSharingHost(current.image, parts.brokerId),
     },
   })
   return lifetime.parts.use(server).port

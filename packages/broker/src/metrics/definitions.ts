@@ -61,6 +61,9 @@ const REPLICATION = {
     'Partitions that this broker leads and whose ISR is below min.insync.replicas. They reject acks=all.',
   ),
   ottla_leaderless_partitions: gauge('Partitions with a replica on this broker that have no leader.'),
+  ottla_partitions_sharing_host: gauge(
+    'Partitions that this broker leads and that have several replicas on one host. Always 0 if the whole cluster is on one host.',
+  ),
   ottla_throttled_replication_bytes_total: counter('Bytes replicated for throttled replicas.', {
     role: 'leader, follower',
   }),
@@ -333,6 +336,14 @@ export const METRIC_SECTIONS = [
     metrics: TELEMETRY,
   },
   { title: 'Process', metrics: PROCESS },
+  {
+    title: 'Hosts',
+    about:
+      'Reported by the first broker of a host with `brokers.per.host`. It also reports all other metrics for each broker of the host, with the label `broker`.',
+    metrics: {
+      ottla_host_broker_up: gauge('Whether the broker has reported its metrics to its host.', { broker: 'broker id' }),
+    },
+  },
 ] as const
 
 type NamesOf<Section> = Section extends { readonly metrics: infer Metrics } ? keyof Metrics : never

@@ -56,6 +56,8 @@ export interface MetricSources {
   readonly isCordoned: (directory: string) => boolean
   readonly process: () => ProcessStats
   readonly controller: { readonly isActive: boolean; readonly changes: PartitionChangeCounters }
+  /** Counts the partitions that this broker leads, and that have several replicas on one host. */
+  readonly sharingHostCount: () => number
 }
 
 const QUANTILES = [0.5, 0.99, 0.999]
@@ -95,6 +97,7 @@ export function metricsText(sources: MetricSources): string {
     metric('ottla_under_replicated_partitions', held.underReplicated),
     metric('ottla_under_min_isr_partitions', held.underMinIsr),
     metric('ottla_leaderless_partitions', held.leaderless),
+    metric('ottla_partitions_sharing_host', sources.sharingHostCount()),
     metric('ottla_log_bytes', held.bytes),
     deletions(partitions),
     throttled(partitions),

@@ -16,6 +16,9 @@ import { TopicMetrics } from './topic-metrics.ts'
 const SLICE_MS_MAX = 5
 const PART_LENGTH_MIN = 65_536
 
+/** Responds to a GET request for a path of ADMIN_ROUTES. */
+export type AdminPages = (path: string) => Promise<HttpResponse>
+
 export interface AdminOptions {
   readonly host: string
   readonly port: number
@@ -25,6 +28,8 @@ export interface AdminOptions {
   readonly otherPaths?: HttpHandler
   /** Additional text for /metrics. */
   readonly otherMetrics?: () => Promise<string>
+  /** Takes the broker's own pages, and returns those to serve. */
+  readonly pages?: (own: AdminPages) => AdminPages
   readonly isReady: () => boolean
   readonly replicas: () => LocalReplicas
   /** Why the object store or the advertised address may be wrong, or null. */
@@ -102,12 +107,14 @@ export class AdminServer implements AsyncDisposable {
     }
     const { host, port, isReady, replicas, settingsProblem, certificates, otherPaths = onlyPages } = options
     const holdMessage = () => sources.health.failures().find(({ task }) => task === 'metadata-hold')?.message
+    const routeAt = (path: string) => ADMIN_ROUTES.find((route) => route.path === path)
+    const own: AdminPages = async (path) =>
+      routeAt(path)!.respond({ isReady, replicas, settingsProblem, holdMessage, metrics })
+    const pages = options.pages?.(own) ?? own
     const handler: HttpHandler = (request) => {
-      const path = request.url.split('?', 1)[0]
-      const route = ADMIN_ROUTES.find((one) => one.path === path)
-      if (route === undefined) return otherPaths(request)
-      const isRead = request.method === 'GET' || request.method === 'HEAD'
-      return isRead ? route.respond({ isReady, replicas, settingsProblem, holdMessage, metrics }) : METHOD_NOT_ALLOWED
+      const path = request.url.split('?', 1)[0]!
+      if (routeAt(path) === undefined) return otherPaths(request)
+      return request.method === 'GET' || request.method === 'HEAD' ? pages(path) : METHOD_NOT_ALLOWED
     }
     const server = stack.use(
       await HttpServer.listen({ host, port, respond: handler, ...(certificates && { tls: certificates }) }),

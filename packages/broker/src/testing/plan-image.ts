@@ -25,6 +25,8 @@ export interface Cluster {
   readonly cannotWrite?: readonly number[]
   /** Fields of the registrations, by broker id. */
   readonly registrations?: { readonly [id: number]: Partial<BrokerRegistration> }
+  /** A letter for the host of each broker, in the order of `brokers`. Default: each has its own. */
+  readonly hosts?: string
   /** The settings of the topic. */
   readonly configs?: { readonly [key: string]: string }
   /** The finalized feature levels. The ELR is enabled unless it is listed. */
@@ -48,9 +50,10 @@ export function clusterImage(partitions: readonly Partial<PartitionImage>[], opt
     ...fields,
   }))
   const topic = { id: TOPIC_ID, name: 't', internal: false, configs: new Map(Object.entries(configs)), revision: 1 }
-  const registered = brokers.map((id) => {
+  const registered = brokers.map((id, index) => {
+    const listeners = plaintext(id).listeners.map((one) => ({ ...one, host: options.hosts?.[index] ?? one.host }))
     const rest = { fenced: fenced.includes(id), lostData: false, epoch: 10 + id, revision: 10 + id }
-    return [id, { ...plaintext(id), ...rest, ...registrations[id] }] as const
+    return [id, { ...plaintext(id), listeners, ...rest, ...registrations[id] }] as const
   })
   const sessionOf = (id: number) => ({
     incarnation: plaintext(id).incarnation,

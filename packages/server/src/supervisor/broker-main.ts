@@ -4,16 +4,19 @@
  */
 import { deferred } from '@ottla/base'
 import { isDebugged, parentChannel } from '@ottla/base/child-processes'
+import { NodeDisk } from '@ottla/base/disk'
 import { NodeLogger } from '@ottla/base/logging'
 import { endProcess, memoryBytesMax, onTerminationSignal } from '@ottla/base/process'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { Broker } from '@ottla/broker'
+import type { Retirement, StartOptions } from '@ottla/broker/options'
 import { SharedStore } from '@ottla/metadata/shared'
 import { duringStartup } from '../held-broker.ts'
 import { ServiceHost } from '../host/service-host.ts'
 import { SERVICES } from '../services.ts'
 import { type Explanation, explained } from '../start-errors.ts'
-import type { FromBroker, StartBroker, ToBroker } from './ipc-messages.ts'
+import { BrokerPages } from './broker-pages.ts'
+import type { FromBroker, HostRole, StartBroker, ToBroker } from './ipc-messages.ts'
 import { TrafficCounts } from './traffic-counts.ts'
 
 const channel = parentChannel()
@@ -29,8 +32,19 @@ const stopped = deferred<string>()
 const stopping = new AbortController()
 void stopped.promise.then(() => stopping.abort())
 const traffic = new TrafficCounts(send)
+const pages = new BrokerPages(send)
 
-async function run({ name, options: given, log, serviceNames, sharesStore, brokers }: StartBroker): Promise<void> {
+async function run({
+  name,
+  options: plain,
+  log,
+  serviceNames,
+  sharesStore,
+  brokers,
+  role,
+}: StartBroker): Promise<void> {
+  const obsolete: string[] = []
+  const given = role === undefined ? plain : withRole(plain, role, (directories) => obsolete.push(...directories))
   const logger = new NodeLogger({ clock: systemClock, ...log }, { process: name })
   const ports = {
     logger,
@@ -55,6 +69,20 @@ async function run({ name, options: given, log, serviceNames, sharesStore, broke
     await host[Symbol.asyncDispose]()
     await broker[Symbol.asyncDispose]()
   }
+  if (obsolete.length === 0) return
+  const { removeRetiredDirectories } = await import('@ottla/broker/retirement')
+  send({ type: 'retired' })
+  await removeRetiredDirectories(obsolete, new NodeDisk())
+  logger.info('This broker has left the cluster', { event: 'broker.retired' })
+}
+
+function withRole(options: StartOptions, role: HostRole, onUnregistered: Retirement['onUnregistered']): StartOptions {
+  const onDrained = () => stopped.resolve('the broker has been drained, and brokers.per.host no longer includes it')
+  return {
+    ...options,
+    adminPages: (own) => pages.serve(own, role),
+    ...(role.isRetiring && { retirement: { onDrained, onUnregistered } }),
+  }
 }
 
 /** Resolves with the reason for the broker's failure, or null if it was stopped on request. */
@@ -75,6 +103,8 @@ channel.listen((received) => {
   if (message.type === 'ping') return void isDebugged().then((is) => send({ type: 'alive', isDebugged: is }))
   if (message.type === 'count') return traffic.reportOwn()
   if (message.type === 'all-traffic') return traffic.receiveTotals(message.traffic)
+  if (message.type === 'page-wanted') return pages.sendOwn(message.path)
+  if (message.type === 'host-page') return pages.receive(message.part)
   if (message.type === 'start') return started.resolve(message)
   // This has no effect if the broker has already been started.
   started.resolve(null)

@@ -33,6 +33,22 @@ export interface StartBroker {
   readonly sharesStore: boolean
   /** The number of brokers that share the memory of the container or machine. */
   readonly brokers: number
+  /** Present on a host with `brokers.per.host`. */
+  readonly role?: HostRole | undefined
+}
+
+export interface HostRole {
+  /** Whether the broker's HTTP endpoint answers for the whole host. */
+  readonly isFirst: boolean
+  /** Whether the broker leaves the cluster once it has been drained. */
+  readonly isRetiring: boolean
+}
+
+/** A part of the body of an HTTP page. The last part has the status. */
+export interface PagePart {
+  readonly path: string
+  readonly text: string
+  readonly status?: number
 }
 
 export type ToBroker =
@@ -45,6 +61,10 @@ export type ToBroker =
   | { readonly type: 'count' }
   /** The total traffic of all brokers, in response to `count-all`. */
   | { readonly type: 'all-traffic'; readonly traffic: Traffic }
+  /** Requests one of the broker's own pages. The broker responds with `page` messages. */
+  | { readonly type: 'page-wanted'; readonly path: string }
+  /** The combined page of all brokers, in response to `host-page-wanted`. */
+  | { readonly type: 'host-page'; readonly part: PagePart }
 
 export type FromBroker =
   | { readonly type: 'ready'; readonly ready: BrokerReady }
@@ -53,5 +73,9 @@ export type FromBroker =
   | { readonly type: 'alive'; readonly isDebugged: boolean }
   | { readonly type: 'traffic'; readonly traffic: Traffic }
   | { readonly type: 'count-all' }
+  | { readonly type: 'page'; readonly part: PagePart }
+  | { readonly type: 'host-page-wanted'; readonly path: string }
+  /** The broker has left the cluster, and must not be restarted. */
+  | { readonly type: 'retired' }
   /** The last message of a broker process. `why` explains the failure, and is null if the broker was stopped on request. */
   | { readonly type: 'ended'; readonly why: Explanation | null }

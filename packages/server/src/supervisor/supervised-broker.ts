@@ -12,7 +12,9 @@ import type { MetadataStore } from '@ottla/metadata'
 import { type StoreReply, StoreServer } from '@ottla/metadata/shared'
 import type { Traffic } from '@ottla/service/host'
 import { BrokerProcessError, type Explanation } from '../start-errors.ts'
-import type { BrokerReady, FromBroker, LogSettings, ToBroker } from './ipc-messages.ts'
+import type { HostPage } from './host-pages.ts'
+import type { BrokerReady, FromBroker, HostRole, LogSettings, ToBroker } from './ipc-messages.ts'
+import { PageRequests, sendPage } from './page-requests.ts'
 import { Watchdog } from './watchdog.ts'
 
 export interface SupervisedBrokerOptions {
@@ -35,6 +37,10 @@ export interface SupervisedBrokerOptions {
   readonly logger: Logger
   /** Returns the traffic of all brokers, for this broker's services. */
   readonly countAll: () => Promise<Traffic>
+  /** Present on a host with `brokers.per.host`. */
+  readonly role?: HostRole | undefined
+  /** Returns a page for the whole host, which the first broker serves. */
+  readonly hostPage?: (path: string) => Promise<HostPage>
   /** Called when a restarted process has exited before its broker was ready. */
   readonly onFailedStart: (why: Explanation) => void
 }
@@ -47,6 +53,8 @@ const PAUSE_MS_MIN = 250
 const PAUSE_MS_MAX = 10_000
 /** A broker that does not report its traffic within this time is omitted from the total. */
 const COUNT_MS_MAX = 1_000
+/** A broker that does not send a page within this time counts as unresponsive. It is half of Prometheus' default scrape timeout. */
+const PAGE_MS_MAX = 5_000
 
 export class SupervisedBroker implements AsyncDisposable {
   readonly #options: SupervisedBrokerOptions
@@ -60,6 +68,9 @@ export class SupervisedBroker implements AsyncDisposable {
   #hasServed = false
   #failedStarts = 0
   #counting: Deferred<Traffic | null> | null = null
+  /** The requests to the current process. Null while there is none. */
+  #pages: PageRequests | null = null
+  #isRetired = false
 
   constructor(options: SupervisedBrokerOptions) {
     this.#options = options
@@ -93,6 +104,21 @@ export class SupervisedBroker implements AsyncDisposable {
     }
   }
 
+  /** Whether the broker has left the cluster. */
+  get isRetired(): boolean {
+    return this.#isRetired
+  }
+
+  /** Requests a page of the broker's HTTP endpoint. Returns null if the broker does not respond. */
+  async page(path: string): Promise<HostPage | null> {
+    if (this.#pages === null) return null
+    const late = deferred<null>()
+    const timeout = this.#options.timers.after(PAGE_MS_MAX, () => late.resolve(null))
+    const page = await Promise.race([this.#pages.request(path), late.promise])
+    timeout.cancel()
+    return page && { status: page.status, body: page.parts.join('') }
+  }
+
   /** Requests a shutdown. The broker is not restarted afterwards. */
   stop(): void {
     if (this.#stopping.signal.aborted) return
@@ -116,7 +142,7 @@ export class SupervisedBroker implements AsyncDisposable {
       const why = await this.#run()
       if (!this.#hasServed) this.#failedStarts++
       if (this.#addresses === null) this.#ready.reject(new BrokerProcessError(why))
-      if (this.#addresses === null || signal.aborted) return
+      if (this.#addresses === null || signal.aborted || this.#isRetired) return
       if (!this.#hasServed) onFailedStart(why)
       const isSteady = clock.monotonicMs() - startedMs >= STEADY_MS
       failures = isSteady ? 0 : failures + 1
@@ -144,6 +170,8 @@ export class SupervisedBroker implements AsyncDisposable {
     await using server = store === null ? null : new StoreServer({ store, timers, reply })
     const ping = (): void => child.channel.post({ type: 'ping' } satisfies ToBroker)
     using watchdog = new Watchdog({ name, child, ping, timers, logger })
+    const pages = new PageRequests((path) => child.channel.post({ type: 'page-wanted', path } satisfies ToBroker))
+    this.#pages = pages
     let why: Explanation | null = null
     child.channel.listen((received) => {
       const message = received as FromBroker
@@ -153,16 +181,29 @@ export class SupervisedBroker implements AsyncDisposable {
       else if (message.type === 'ready') this.#serves(message.ready)
       else if (message.type === 'traffic') this.#counting?.resolve(message.traffic)
       else if (message.type === 'count-all') void this.#reportTraffic()
+      else if (message.type === 'page') pages.receive(message.part)
+      else if (message.type === 'host-page-wanted') void this.#sendHostPage(message.path, child)
+      else if (message.type === 'retired') this.#isRetired = true
       else why = message.why
     })
     await Promise.race([mayStart, child.ended])
     if (!this.#stopping.signal.aborted) this.#post(this.#startMessage())
     const how = await child.ended
+    this.#pages = null
+    pages.abandon()
     return why ?? { text: `The process of ${name} exited with ${how}`, exitCode: 1 }
   }
 
   async #reportTraffic(): Promise<void> {
     this.#post({ type: 'all-traffic', traffic: await this.#options.countAll() })
+  }
+
+  async #sendHostPage(path: string, { channel }: ChildProcess): Promise<void> {
+    await sendPage(
+      path,
+      () => this.#options.hostPage!(path),
+      (part) => channel.post({ type: 'host-page', part } satisfies ToBroker),
+    )
   }
 
   #post(message: ToBroker): void {
@@ -177,7 +218,7 @@ export class SupervisedBroker implements AsyncDisposable {
   }
 
   #startMessage(): ToBroker {
-    const { name, log, serviceNames, store, brokers } = this.#options
+    const { name, log, serviceNames, store, brokers, role } = this.#options
     return {
       type: 'start',
       name,
@@ -186,6 +227,7 @@ export class SupervisedBroker implements AsyncDisposable {
       serviceNames,
       sharesStore: store !== null,
       brokers,
+      ...(role && { role }),
     }
   }
 

@@ -111,3 +111,55 @@ test('starts brokers concurrently, but waits for the first broker when formattin
   disk.replaceFile('/data/broker-1/meta.properties', Buffer.from('node.id=1'))
   assert.equal(await started(disk), 2)
 })
+
+/** Starts a host with the brokers 1, 1001 and 2001. The second is retiring, and the third is new. */
+async function startHost() {
+  const [time, children, stopping] = [new FakeTime(), new FakeChildren(), new AbortController()]
+  const ofHost = [1, 1001, 2001].map((id) => ({ id, options: {}, isNew: id === 2001, isRetiring: id === 1001 }))
+  const starting = Supervisor.start({
+    ...{ brokers: 3, ofHost, log: { level: 'info', format: 'json' }, serviceNames: [], children },
+    stopping: stopping.signal,
+    ports: { disk: new MemoryDisk(), clock: time, timers: time, logger: new MemoryLogger() },
+  })
+  await time.settle()
+  const before = children.all.map(({ received }) => [...received])
+  for (const child of children.all) child.emit({ type: 'ready', ready: READY })
+  const host = await starting
+  return {
+    ...{ time, children, before },
+    /** The answer for the host, if only these brokers respond. */
+    async probe(...responding: number[]): Promise<string> {
+      const [first] = children.all
+      first!.received.length = 0
+      first!.emit({ type: 'host-page-wanted', path: '/ready' })
+      for (const index of responding)
+        children.all[index]!.emit({ type: 'page', part: { path: '/ready', text: 'ready\n', status: 200 } })
+      await time.run(5_000)
+      const parts = first!.received.flatMap((message) => (message.type === 'host-page' ? [message.part] : []))
+      return `${parts.at(-1)!.status} ${parts.map(({ text }) => text).join('')}`
+    },
+    async [Symbol.asyncDispose]() {
+      const disposed = host[Symbol.asyncDispose]()
+      for (const child of children.all) child.ends('exit code 0')
+      await disposed
+    },
+  }
+}
+
+test('a new broker of a host starts only when the first broker has checked its id', async () => {
+  await using host = await startHost()
+  const started = host.before.map(([first]) => first?.type === 'start' && (first.options.newNodeIds ?? []))
+  assert.deepEqual(started, [[2001], [], false])
+  assert.equal(host.children.all[2]!.received[0]!.type, 'start')
+})
+
+test('a host is not ready while a broker hangs, and is ready without a broker that has retired', async () => {
+  await using host = await startHost()
+  assert.equal(await host.probe(0, 1, 2), '200 ready\n')
+  assert.equal(await host.probe(0, 2), '503 broker 1001: not responding\n')
+  host.children.all[1]!.emit({ type: 'retired' })
+  host.children.all[1]!.ends('exit code 0')
+  await host.time.run(60_000)
+  assert.equal(await host.probe(0, 2), '200 ready\n')
+  assert.equal(host.children.all.length, 3)
+})

@@ -1,11 +1,12 @@
 /**
- * Runs several brokers on one machine, each in its own process (`ottla start --brokers 3`), so that each can use its own core. This process
- * serves no clients. It owns the metadata store, which the brokers reach over IPC; they connect to etcd or PostgreSQL directly. If
- * this process dies, the brokers exit too: all acknowledged data is on disk, and is recovered at the next startup.
+ * Runs several brokers on one machine, each in its own process (`--brokers 3` or `brokers.per.host=3`), so that each can use its own core.
+ * This process serves no clients. It owns the embedded metadata store, which the brokers reach over IPC; they connect to etcd or PostgreSQL
+ * directly. If this process dies, the brokers exit too: all acknowledged data is on disk, and is recovered at the next startup.
  */
 
 import { aborted, deferred } from '@ottla/base'
 import type { ChildProcesses } from '@ottla/base/child-processes'
+import type { HostBroker } from '@ottla/broker/host-options'
 import {
   checkClusterOptions,
   hasExternalStore,
@@ -21,19 +22,30 @@ import {
 } from '@ottla/broker/options'
 import type { Traffic } from '@ottla/service/host'
 import { BrokerProcessError, type Explanation } from '../start-errors.ts'
+import { type HostPage, hostPage } from './host-pages.ts'
 import type { BrokerReady, LogSettings } from './ipc-messages.ts'
-import { SupervisedBroker } from './supervised-broker.ts'
+import { SupervisedBroker, type SupervisedBrokerOptions } from './supervised-broker.ts'
 
 export interface SupervisorOptions extends LocalClusterOptions {
   /** The log settings of the broker processes. The supervisor itself uses `ports.logger`. */
   readonly log: LogSettings
   readonly serviceNames: readonly string[]
+  /** The brokers of `brokers.per.host`. If omitted, they are those of `--brokers`. */
+  readonly ofHost?: readonly HostBroker[]
   readonly children: ChildProcesses
   /**
    * Aborts when this process receives a shutdown request; the brokers then stop too, even during startup. A terminal and systemd signal all
    * processes at once, and a broker that has stopped for that reason must not be restarted.
    */
   readonly stopping: AbortSignal
+}
+
+interface Member extends Pick<SupervisedBrokerOptions, 'name' | 'options' | 'role'> {
+  /**
+   * Whether the broker starts only when the first broker is ready, which formats a new cluster and checks new ids. All others start at once,
+   * because each may have a long recovery, and a leader that starts late would lose its leadership.
+   */
+  readonly waitsForFirst: boolean
 }
 
 /** If no broker is serving, and each has failed to start this many times, this process exits so that its service manager can react. */
@@ -52,20 +64,20 @@ export class Supervisor implements AsyncDisposable {
    * Resolves when all brokers are ready. Rejects with BrokerProcessError, with the reason of `stopping`, or with the errors of
    * LocalCluster, leaving nothing running.
    */
-  static async start({ log, serviceNames, children, stopping, ...given }: SupervisorOptions): Promise<Supervisor> {
+  static async start(all: SupervisorOptions): Promise<Supervisor> {
+    const { log, serviceNames, children, stopping, ofHost, ...given } = all
     const options = withListenersOfFiles(given)
-    checkClusterOptions(options)
+    if (ofHost === undefined) checkClusterOptions(options)
     const { clock, timers, logger } = portsFor(options)
-    const { ports: _, services: __, brokers: count, ...plain } = options
-    const isExternal = hasExternalStore(options)
     const stack = new AsyncDisposableStack()
     try {
-      lockSharedDirectory(options, stack)
-      const store = isExternal ? null : await openSharedStore(options, stack)
+      // The data directory of a host is that of its first broker, which locks it.
+      if (ofHost === undefined) lockSharedDirectory(options, stack)
+      const store = ofHost !== undefined || hasExternalStore(options) ? null : await openSharedStore(options, stack)
       const failed = deferred<never>()
       failed.promise.catch(() => {})
       const onFailedStart = (why: Explanation): void => {
-        if (supervised.every(({ failedStarts }) => failedStarts >= FAILED_STARTS_MAX))
+        if (supervised.every(({ failedStarts, isRetired }) => isRetired || failedStarts >= FAILED_STARTS_MAX))
           failed.reject(new BrokerProcessError(why))
       }
       const countAll = async (): Promise<Traffic> =>
@@ -73,7 +85,7 @@ export class Supervisor implements AsyncDisposable {
       const common = {
         log,
         serviceNames,
-        brokers: count,
+        brokers: options.brokers,
         children,
         store,
         clock,
@@ -81,26 +93,21 @@ export class Supervisor implements AsyncDisposable {
         logger,
         countAll,
         onFailedStart,
+        hostPage: (path: string) => pageOfHost(path, { ofHost: ofHost!, supervised }),
       }
-      // The first broker formats a new cluster, and the other brokers join it afterwards; their processes load the code meanwhile. An
-      // existing cluster starts all brokers at once, because each may have a long recovery, and a leader that starts late would lose its
-      // leadership.
-      const formatted = deferred<void>()
-      if (isFormatted(options)) formatted.resolve()
-      const supervised: readonly SupervisedBroker[] = Array.from({ length: count }, (_, index) => {
-        const id = index + 1
-        const mayStart = index === 0 ? Promise.resolve() : formatted.promise
-        const own = isExternal
-          ? optionsWithExternalStore(plain, id)
-          : optionsOfBroker(withFastLeaderRebalance(plain), id)
-        return new SupervisedBroker({ ...common, name: `broker-${id}`, options: own, mayStart })
+      const firstIsReady = deferred<void>()
+      const members = ofHost === undefined ? membersOfCluster(options) : membersOfHost(ofHost)
+      const supervised: readonly SupervisedBroker[] = members.map(({ waitsForFirst, ...member }, index) => {
+        const mayStart = index > 0 && waitsForFirst ? firstIsReady.promise : Promise.resolve()
+        const { ports: _, services: __, ...plain } = member.options
+        return new SupervisedBroker({ ...common, ...member, options: plain, mayStart })
       })
       stack.defer(async () => void (await Promise.all(supervised.map((broker) => broker[Symbol.asyncDispose]()))))
       void aborted(stopping).then(() => {
         for (const broker of supervised) broker.stop()
       })
       await supervised[0]!.ready
-      formatted.resolve()
+      firstIsReady.resolve()
       const ready = await Promise.all(supervised.map((broker) => broker.ready))
       stopping.throwIfAborted()
       return new Supervisor(ready, { stack, failed: failed.promise, traffic: countAll })
@@ -130,6 +137,39 @@ export class Supervisor implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#stack.disposeAsync()
   }
+}
+
+function membersOfCluster({ brokers, ...options }: LocalClusterOptions): Member[] {
+  const [isExternal, waitsForFirst] = [hasExternalStore(options), !isFormatted(options)]
+  return Array.from({ length: brokers }, (_, index) => {
+    const id = index + 1
+    const own = isExternal
+      ? optionsWithExternalStore(options, id)
+      : optionsOfBroker(withFastLeaderRebalance(options), id)
+    return { name: `broker-${id}`, options: own, waitsForFirst }
+  })
+}
+
+function membersOfHost(brokers: readonly HostBroker[]): Member[] {
+  const newNodeIds = brokers.filter(({ isNew }) => isNew).map(({ id }) => id)
+  return brokers.map(({ id, options, isNew, isRetiring }, index) => ({
+    name: `broker-${id}`,
+    options: index === 0 ? { ...options, newNodeIds } : options,
+    role: { isFirst: index === 0, isRetiring },
+    waitsForFirst: isNew,
+  }))
+}
+
+async function pageOfHost(
+  path: string,
+  { ofHost, supervised }: { readonly ofHost: readonly HostBroker[]; readonly supervised: readonly SupervisedBroker[] },
+): Promise<HostPage> {
+  const pages = await Promise.all(supervised.map((broker) => broker.page(path)))
+  const members = ofHost.map(({ id }, index) => ({ id, page: pages[index] ?? null }))
+  return hostPage(
+    path,
+    members.filter((_, index) => !supervised[index]!.isRetired),
+  )
 }
 
 function sumOf(traffics: readonly (Traffic | null)[]): Traffic {

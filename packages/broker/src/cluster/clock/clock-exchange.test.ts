@@ -20,6 +20,7 @@ function fixture(cluster: Cluster, answerMs: number | null) {
 const CASES: [name: string, cluster: Cluster, answerMs: number | null, beforeRound: boolean, afterRound: boolean][] = [
   ['a broker waits to be reached by those that answer it', {}, 5, true, true],
   ['it does not wait for an earlier release, which neither answers nor asks', {}, null, true, false],
+  ['nor for the other brokers of its host', { hosts: 'aba', sessions: [1, 3] }, null, false, false],
   ['nor for a broker that is down', { sessions: [1] }, 5, false, false],
 ]
 
@@ -60,4 +61,20 @@ test('a lasting silence is logged once, and so is its end', async () => {
       ['listener.unreached', 'listener.reached'],
     ],
   )
+})
+
+test('the brokers of a host do not ask each other, unless the whole cluster is on that host', () => {
+  const peersOn = (hosts: string) => {
+    const { exchange, asked } = fixture({ brokers: [1, 2, 3, 4], hosts }, 5)
+    exchange.reached()
+    return [asked, exchange.peers().map(({ domain }) => domain)]
+  }
+  assert.deepEqual(peersOn('aabb'), [
+    [3, 4],
+    ['b', 'b'],
+  ])
+  assert.deepEqual(peersOn('aaaa'), [
+    [2, 3, 4],
+    [2, 3, 4],
+  ])
 })

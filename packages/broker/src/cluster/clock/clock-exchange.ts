@@ -2,10 +2,14 @@
  * Carries the questions for the time between this broker and the others (DescribeClock), and detects from them that the others cannot reach
  * this broker. A broker that answers also asks, so if another broker answers and none has ever asked, the advertised address is unusable.
  * Earlier releases do neither. The result only informs the operator.
+ *
+ * The brokers of a host share its clock and its firewall, so they do not ask each other, unless the whole cluster is on that host.
  */
 import { type Logger, taskFields } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import { endpointOf, type MetadataImage, type Uuid } from '@ottla/metadata'
+import { failureDomains } from '../controller/broker-hosts.ts'
+import type { Peer } from './deletion-clock.ts'
 
 /** The others ask at once, and again every ten seconds. After this time, their silence is logged. */
 const SILENCE_MS_MAX = 15_000
@@ -14,7 +18,7 @@ export interface ClockExchangeOptions {
   readonly brokerId: number
   /** The name of the inter-broker listener. */
   readonly listener: string
-  readonly image: () => Pick<MetadataImage, 'brokers' | 'sessions'>
+  readonly image: () => MetadataImage
   /** Resolves to the time of another broker, or to null if it gives none. Never rejects. */
   readonly ask: (brokerId: number) => Promise<number | null>
   readonly clock: Clock
@@ -38,18 +42,21 @@ export class ClockExchange {
   problem({ hasAsked }: { readonly hasAsked: boolean }): string | null {
     const { brokerId, listener, image } = this.#options
     const { brokers, sessions } = image()
-    const mustBeAsked = hasAsked ? this.#answeredMs.keys().some((id) => sessions.has(id)) : sessions.size > 1
+    const mustBeAsked = hasAsked
+      ? this.#answeredMs.keys().some((id) => sessions.has(id))
+      : this.peers().some(({ isLive }) => isLive)
     if (this.#isReached || !mustBeAsked) return null
     const own = brokers.get(brokerId)
     const address = own && endpointOf(own, listener)
     return `No other broker has reached this broker at its advertised address ${address?.host}:${address?.port}. Check advertised.listeners, the firewall, and the listener's security settings`
   }
 
-  peers(): { readonly id: number; readonly isLive: boolean }[] {
-    const { brokers, sessions } = this.#options.image()
-    return [...brokers.keys()]
-      .filter((id) => id !== this.#options.brokerId)
-      .map((id) => ({ id, isLive: sessions.has(id) }))
+  peers(): Peer[] {
+    const image = this.#options.image()
+    const domainOf = failureDomains(image)
+    return [...image.brokers.keys()]
+      .filter((id) => domainOf(id) !== domainOf(this.#options.brokerId))
+      .map((id) => ({ id, domain: domainOf(id), isLive: image.sessions.has(id) }))
   }
 
   async timeOf(brokerId: number): Promise<number | null> {
@@ -72,14 +79,14 @@ export class ClockExchange {
 
   /** Called when another broker asks. It may just have started, so each new process is asked in return, without waiting for a round. */
   reached(): void {
-    const { brokerId, image, logger } = this.#options
+    const { image, logger } = this.#options
     if (this.#isLogged && !this.#isReached)
       logger.info('Another broker has reached this broker', {
         event: 'listener.reached',
         ...taskFields('advertised-address'),
       })
     this.#isReached = true
-    for (const [id, { incarnation }] of image().sessions)
-      if (id !== brokerId && this.#asked.get(id) !== incarnation) void this.timeOf(id)
+    for (const { id, isLive } of this.peers())
+      if (isLive && this.#asked.get(id) !== image().sessions.get(id)!.incarnation) void this.timeOf(id)
   }
 }

@@ -14,7 +14,7 @@ const START_MS = 1_700_000_000_000
 const DIRECTORIES = ['/one', '/two']
 
 /** `peers` has the distance of each other broker's time from the true time, or null if the broker gives no time. */
-function fixture(peers: { id: number; isLive: boolean; aheadMs: number | null }[] = []) {
+function fixture(peers: { id: number; domain?: string; isLive: boolean; aheadMs: number | null }[] = []) {
   const [time, logger] = [new FakeTime({ wallMs: START_MS - 500, isAlone: true }), new MemoryLogger()]
   time.advance(500)
   const disk = new MemoryDisk({ random: seededRandom('clock'), clock: time })
@@ -33,7 +33,7 @@ function fixture(peers: { id: number; isLive: boolean; aheadMs: number | null }[
     disk,
     syncs,
     directories: DIRECTORIES,
-    peers: () => peers,
+    peers: () => peers.map((one) => ({ domain: one.id, ...one })),
     timeOf,
   }
   return {
@@ -298,4 +298,11 @@ test('a broker that stops while it asks the others stores nothing, and leaves no
   await time.until(clock[Symbol.asyncDispose]())
   await time.run(1)
   assert.deepEqual([disk.list('/one'), time.pendingTimers], [[], 0])
+})
+
+test('a host with a wrong clock counts once, however many brokers it has', async () => {
+  const wrong = [2, 3, 4].map((id) => ({ ...peer(id, DAY), domain: 'wrong' }))
+  const { started, trueMs } = fixture([...wrong, peer(5)])
+  const clock = await started()
+  assert.equal(clock.wallMs(), trueMs())
 })

@@ -44,6 +44,13 @@ interface StoredTime {
   readonly jump?: { readonly jumpMs: number; readonly lastedMs: number }
 }
 
+export interface Peer {
+  readonly id: number
+  /** Brokers with the same value share a clock, so their times count once. */
+  readonly domain: string | number
+  readonly isLive: boolean
+}
+
 export interface DeletionClockOptions {
   readonly clock: Clock
   readonly timers: Timers
@@ -53,7 +60,7 @@ export interface DeletionClockOptions {
   /** The paths of the log directories. */
   readonly directories: readonly string[]
   /** Returns the other registered brokers. */
-  readonly peers: () => readonly { readonly id: number; readonly isLive: boolean }[]
+  readonly peers: () => readonly Peer[]
   /** Resolves to the `ownMs` of another broker, or to null if it gives none. Never rejects. */
   readonly timeOf: (brokerId: number) => Promise<number | null>
 }
@@ -66,7 +73,7 @@ export class DeletionClock implements Clock, AsyncDisposable {
   /** The forward jump for which an earlier run was still waiting. */
   #resumed: Jump | null
   /** The last report of each broker. It counts while that broker is down, so that a wrong clock does not prevail by being left alone. */
-  readonly #peerOffsetsMs = new Map<number, number>()
+  readonly #peerOffsetsMs = new Map<Peer['domain'], number>()
   /** While `isCorrected`, the time for timestamps minus the monotonic time. */
   #correctedOffsetMs = 0
   /** An earlier reading of the machine's clock needs a new decision. The comparison spares most timestamps that work. */
@@ -133,11 +140,11 @@ export class DeletionClock implements Clock, AsyncDisposable {
 
   async #round(): Promise<void> {
     const { peers, timers, directories } = this.#options
-    const asking = peers().map(({ id, isLive }) => (isLive ? this.#ask(id) : null))
+    const asking = peers().map((peer) => (peer.isLive ? this.#ask(peer) : null))
     await Promise.all(asking)
     if (this.#isOver) return
-    const registered = new Set(peers().map(({ id }) => id))
-    for (const id of this.#peerOffsetsMs.keys()) if (!registered.has(id)) this.#peerOffsetsMs.delete(id)
+    const registered = new Set(peers().map(({ domain }) => domain))
+    for (const domain of this.#peerOffsetsMs.keys()) if (!registered.has(domain)) this.#peerOffsetsMs.delete(domain)
     this.#hasAsked = true
     const timeMs = this.#timeToStore()
     if (this.monotonicMs() - this.#savedAtMs >= SAVE_INTERVAL_MS) {
@@ -154,9 +161,9 @@ export class DeletionClock implements Clock, AsyncDisposable {
     return this.#peerOffsetsMs.size > 1 ? this.wallMs() : this.ownMs()
   }
 
-  async #ask(brokerId: number): Promise<void> {
-    const timeMs = await this.#options.timeOf(brokerId)
-    if (timeMs !== null) this.#peerOffsetsMs.set(brokerId, timeMs - this.monotonicMs())
+  async #ask({ id, domain }: Peer): Promise<void> {
+    const timeMs = await this.#options.timeOf(id)
+    if (timeMs !== null) this.#peerOffsetsMs.set(domain, timeMs - this.monotonicMs())
   }
 
   async #save(directory: string, timeMs: number): Promise<void> {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   type BrokerRegistration,
+  brokerDataKey,
   brokerKey,
   CLUSTER_KEY,
   emptyImage,
@@ -14,11 +15,18 @@ import {
   PRODUCER_IDS_KEY,
   SUPPORTED_FEATURES,
   sessionKey,
+  supportsKey,
 } from '@ottla/metadata'
 import { plaintext } from '../../testing/controller-fixture.ts'
 import { clusterImage, TOPIC_ID, written } from '../../testing/plan-image.ts'
 import type { RegisterBroker } from '../commands/controller-client.ts'
-import { INTACT_LOGS_MAX, missingDirectories, planProducerIds, planRegisterBroker } from './broker-plans.ts'
+import {
+  INTACT_LOGS_MAX,
+  missingDirectories,
+  planProducerIds,
+  planRegisterBroker,
+  planRetirement,
+} from './broker-plans.ts'
 
 type BrokerDataImage = NonNullable<ReturnType<MetadataImage['brokerData']['get']>>
 
@@ -247,3 +255,22 @@ for (const [bound, next, nowMs, first] of BLOCKS) {
     assert.deepEqual(planProducerIds(image, nowMs), { sets, success: { first, count: 1000 } })
   })
 }
+
+test('a broker retires only without replicas, and only in its registered incarnation', () => {
+  const image = clusterImage([
+    { replicas: [1], isr: [1] },
+    { replicas: [1, 2], isr: [1] },
+  ])
+  const withEmptyTopic = {
+    ...image,
+    topicsById: new Map([...image.topicsById, ['other', { ...image.topicsById.get(TOPIC_ID)!, partitions: [] }]]),
+  }
+  assert.deepEqual(planRetirement(image, plaintext(3)), {
+    ifRevision: [{ key: brokerKey(3), revision: 13 }],
+    puts: [],
+    deletes: [brokerKey(3), supportsKey(3), brokerDataKey(3), sessionKey(3)],
+  })
+  assert.equal(planRetirement(withEmptyTopic, plaintext(2)), null)
+  assert.equal(planRetirement(image, { id: 3, incarnation: 'earlier' }), null)
+  assert.equal(planRetirement(image, plaintext(4)), null)
+})

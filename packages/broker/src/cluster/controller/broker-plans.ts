@@ -91,6 +91,24 @@ export function planRegisterBroker(
   }
 }
 
+/**
+ * Removes a drained broker that is shutting down, with its session. Returns null if it has a replica, or if this incarnation is not the
+ * registered one.
+ */
+export function planRetirement(
+  image: MetadataImage,
+  { id, incarnation }: Pick<RegisterBroker, 'id' | 'incarnation'>,
+): ChangeSet | null {
+  const broker = image.brokers.get(id)
+  if (broker?.incarnation !== incarnation || hasReplicaOn(image, id)) return null
+  const deletes = [brokerKey(id), supportsKey(id), brokerDataKey(id), sessionKey(id)]
+  return { ifRevision: [{ key: brokerKey(id), revision: broker.revision }], puts: [], deletes }
+}
+
+export function hasReplicaOn(image: MetadataImage, id: number): boolean {
+  return image.topicsById.values().some(({ partitions }) => partitions.some(({ replicas }) => replicas.includes(id)))
+}
+
 /** Returns the write that records the data that a stale copy displaces, if any. */
 function displacementOf(image: MetadataImage, command: RegisterBroker): { key: string; value: string }[] {
   const { id } = command

@@ -33,6 +33,8 @@ interface World {
   readonly stop: AbortController
   readonly timers: FakeTime
   readonly watcher: MetadataWatcher
+  /** Aborts when the process is asked to stop. */
+  readonly shutdown: AbortController
 }
 type Event = (world: World) => unknown
 
@@ -43,6 +45,7 @@ async function candidacy(timeline: { readonly [atMs: number]: readonly Event[] }
   const startMs = timers.monotonicMs()
   const seen: string[] = []
   const note = (what: string) => seen.push(`${timers.monotonicMs() - startMs}: ${what}`)
+  const shutdown = new AbortController()
   let reads = 0
   const election = new ControllerElection({
     store,
@@ -64,13 +67,15 @@ async function candidacy(timeline: { readonly [atMs: number]: readonly Event[] }
     },
   })
   for (let atMs = 0; atMs < 5000; atMs += 1000) {
-    for (const event of timeline[atMs] ?? []) await event({ store, election, stop, timers, watcher })
+    for (const event of timeline[atMs] ?? []) await event({ store, election, stop, timers, watcher, shutdown })
     await timers.settle()
     if (atMs === 0)
-      election.run().then(
-        () => note('left'),
-        (error: Error) => note(error.name),
-      )
+      election
+        .run(() => shutdown.signal.aborted)
+        .then(
+          () => note('left'),
+          (error: Error) => note(error.name),
+        )
     await timers.run(1000)
   }
   assert.equal(timers.pendingTimers, 0)
@@ -83,11 +88,12 @@ async function candidacy(timeline: { readonly [atMs: number]: readonly Event[] }
 }
 
 /** Registers a broker with a session. */
-function serving(id: number, { controlsAccess = false, fenced = false } = {}): Event {
+function serving(id: number, { controlsAccess = false, fenced = false, onHostOf = id } = {}): Event {
   const { incarnation } = plaintext(id)
+  const { listeners } = plaintext(onHostOf)
   return ({ store }) =>
     store.write({
-      [brokerKey(id)]: encodeBroker({ ...plaintext(id), fenced, epoch: null, lostData: false }),
+      [brokerKey(id)]: encodeBroker({ ...plaintext(id), listeners, fenced, epoch: null, lostData: false }),
       [supportsKey(id)]: encodeSupports({ incarnation, ranges: new Map(), controlsAccess }),
       [sessionKey(id)]: encodeSession({ incarnation, stopping: false }),
     })
@@ -98,6 +104,7 @@ const twoWins: Event = ({ store }) => store.write({ [CONTROLLER_KEY]: encodeCont
 const vacated: Event = ({ store }) => store.write({ [CONTROLLER_KEY]: null })
 const leaseExpires: Event = ({ store }) => store.loseLease(store.leases.at(-1)!.epoch)
 const stops: Event = ({ stop }) => stop.abort()
+const shutsDown: Event = ({ shutdown }) => shutdown.abort()
 const resigns: Event = ({ election }) => election.resign()
 const watchLags: Event = ({ store, timers }) => timers.after(1500, store.pauseWatch())
 const releaseIsSlow: Event = ({ store, timers }) => {
@@ -119,6 +126,16 @@ const FAILED = 'controller.candidacy-failed'
 
 const CANDIDACIES: readonly [rule: string, timeline: { [atMs: number]: Event[] }, expected: readonly string[]][] = [
   ['a broker is elected if there is no controller', { 0: [resigns, serving(2)] }, ELECTED],
+  [
+    'a broker that is shutting down leaves the election to another host, until that has no session',
+    { 0: [shutsDown, serving(1), serving(2)], 2000: [twoDies] },
+    ['2000: elected', '1 of 1 leases live'],
+  ],
+  [
+    'a broker that is shutting down is elected if no other host can be',
+    { 0: [shutsDown, serving(1), serving(2, { onHostOf: 1 }), serving(3, { fenced: true })] },
+    ELECTED,
+  ],
   ['a term begins when the image shows it', { 0: [watchLags] }, ['1500: elected', '1 of 1 leases live']],
   ['a controller is not replaced', { 0: [twoWins] }, ['1 of 1 leases live']],
   [

@@ -5,6 +5,8 @@
  *
  * The controller's authorizer decides who may change the cluster. A broker without an authorizer therefore does not run for controller, and
  * resigns if it is the controller, as long as any broker with an authorizer is serving.
+ *
+ * A broker whose process has been asked to stop leaves the election to other hosts, because the controller's host usually stops as a whole.
  */
 import type { Logger } from '@ottla/base/logging'
 import { retry, type Timers } from '@ottla/base/time'
@@ -22,6 +24,7 @@ import {
   STORE_RETRY_BACKOFF_MS,
   StoreUnavailable,
 } from '@ottla/metadata'
+import { hostOfBroker } from './broker-hosts.ts'
 
 export interface ControllerElectionOptions {
   readonly store: MetadataStore
@@ -47,13 +50,18 @@ export class ControllerElection {
   readonly #options: ControllerElectionOptions
   /** The lease of the latest election round. */
   #lease: Lease | null = null
+  #isShuttingDown = (): boolean => false
 
   constructor(options: ControllerElectionOptions) {
     this.#options = options
   }
 
-  /** Takes part in each election until the broker stops. Rejects if the store fails permanently. */
-  async run(): Promise<void> {
+  /**
+   * Takes part in each election until the broker stops. `isShuttingDown` returns whether the process has been asked to stop, which precedes
+   * `stopping` by the controlled shutdown. Rejects if the store fails permanently.
+   */
+  async run(isShuttingDown = this.#isShuttingDown): Promise<void> {
+    this.#isShuttingDown = isShuttingDown
     const { stopping, logger, timers } = this.#options
     const canRetry = (error: unknown): boolean => {
       if (!(error instanceof StoreUnavailable)) return false
@@ -76,8 +84,9 @@ export class ControllerElection {
   /** Serves one term as controller, or waits until the current controller's term ends. */
   async #runElectionRound(): Promise<void> {
     const { store, brokerId, config, timers, stopping } = this.#options
-    if (this.#isIneligible(this.#options.watcher.image)) {
-      await this.#until((image) => !this.#isIneligible(image))
+    const mayRun = (image: MetadataImage): boolean => !this.#isIneligible(image) && !this.#leavesItToOthers(image)
+    if (!mayRun(this.#options.watcher.image)) {
+      await this.#until(mayRun)
       return
     }
     const lease = await store.lease(config().int('broker.session.timeout.ms'), { signal: stopping })
@@ -121,6 +130,12 @@ export class ControllerElection {
     const { brokerId, config } = this.#options
     if (config().hasAuthorizer) return false
     return image.sessions.keys().some((id) => id !== brokerId && isEligible(image, id) && controlsAccess(image, id))
+  }
+
+  #leavesItToOthers(image: MetadataImage): boolean {
+    if (!this.#isShuttingDown()) return false
+    const host = hostOfBroker(image, this.#options.brokerId)
+    return image.sessions.keys().some((id) => isEligible(image, id) && hostOfBroker(image, id) !== host)
   }
 
   /**

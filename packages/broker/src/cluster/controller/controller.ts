@@ -140,8 +140,8 @@ export class Controller implements ControllerClient, AsyncDisposable {
   }
 
   /** Starts participating in controller elections. Called once, when this broker is, or is about to be, reachable by other brokers. */
-  joinElection(): void {
-    this.#electing = this.#election.run().catch((error) => this.#failed(error))
+  joinElection(isShuttingDown?: () => boolean): void {
+    this.#electing = this.#election.run(isShuttingDown).catch((error) => this.#failed(error))
   }
 
   /** Lets another broker become the controller. This broker takes part in later elections. */

@@ -27,6 +27,7 @@ const rules = (alive: readonly number[], fields: Partial<ElectionRules> = {}): E
   minInSyncReplicas: 2,
   hasSession: () => true,
   cannotWrite: () => false,
+  isOnStoppingHost: () => false,
   usesElr: true,
   ...fields,
 })
@@ -443,3 +444,17 @@ test('a new partition is led by its first replica that can write, or else by its
     createdPartition(0, [1, 2, 3], rules([1, 2, 3], { cannotWrite: (id) => unwritable.includes(id) })).leader
   assert.deepEqual([leaderWith(2), leaderWith(1), leaderWith(1, 2, 3)], [1, 2, 1])
 })
+
+// biome-ignore format: a table
+const STOPPING: [rule: string, onStoppingHost: number[], isr: number[], leader: number][] = [
+  ['a new leader is not on a stopping host', [1, 2], [2, 3], 3],
+  ['a new leader is on a stopping host if all candidates are', [1, 2, 3], [2, 3], 2],
+  ['a leader is not replaced because another broker of its host is stopping', [1], [1, 2, 3], 1],
+]
+
+for (const [rule, stopping, isr, leader] of STOPPING) {
+  test(rule, () => {
+    const by = rules(isr, { isOnStoppingHost: (id) => stopping.includes(id) })
+    assert.equal(changePartition(partition(), { isr }, by).leader, leader)
+  })
+}

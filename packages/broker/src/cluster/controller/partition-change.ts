@@ -12,6 +12,7 @@
  *   have stayed in the ELR. It leads only after the logs have been compared (`replica-logs.ts`), or if there is no log to compare it with.
  * - A replica that is known to have lost records is no candidate. If it was the last one, the next election is unclean.
  * - A broker that cannot write leads only if no live ISR member can. This changes the order of preference, never the candidates.
+ * - So does a stopping host: its other brokers are the last choice for a new leader.
  * - The change that adds the last target replica of a reassignment to the ISR also completes the reassignment.
  * - When a broker stops being a replica, the leader epoch is bumped, so that its stale requests are rejected.
  */
@@ -25,6 +26,8 @@ export interface ElectionRules {
   readonly hasSession: (brokerId: number) => boolean
   /** See `SessionImage.cannotWrite`. */
   readonly cannotWrite: (brokerId: number) => boolean
+  /** Whether any broker of this broker's host is shutting down. */
+  readonly isOnStoppingHost: (brokerId: number) => boolean
   /** The topic's `min.insync.replicas`. */
   readonly minInSyncReplicas: number
   /** Whether the feature eligible.leader.replicas.version is finalized. */
@@ -230,7 +233,7 @@ function electLeader(
   const preferred = before.replicas[0]!
   if (change.leader === 'preferred' && inSync.includes(preferred)) return { ...sets, leader: preferred }
   if (inSync.includes(before.leader)) return { ...sets, leader: before.leader }
-  if (inSync.length > 0) return { ...sets, leader: inSync[0]! }
+  if (inSync.length > 0) return { ...sets, leader: inSync.find((id) => !rules.isOnStoppingHost(id)) ?? inSync[0]! }
   const eligible = isr.length === 0 ? live.find((id) => elr.includes(id)) : undefined
   const alone = eligible ?? soleCandidate(sets, live) ?? live.find((id) => id === change.recoveredLeader)
   if (alone !== undefined) return leadsAlone(alone, sets)

@@ -69,11 +69,12 @@ for (const [rule, fields, violation] of EDITS) {
 test('the election rules follow the topic’s settings, the sessions and the feature level', () => {
   const rulesIn = (cluster: Cluster) => {
     const image = clusterImage([{}], cluster)
-    const { isEligible, hasSession, cannotWrite, ...rest } = electionRules(
+    const { isEligible, hasSession, cannotWrite, isOnStoppingHost, ...rest } = electionRules(
       image,
       loadConfig({ overrides: {} }).config,
     )(image.topicsById.get(TOPIC_ID)!)
     assert.deepEqual([1, 2, 3].filter(cannotWrite), cluster.cannotWrite ?? [])
+    assert.deepEqual([1, 2, 3].filter(isOnStoppingHost), cluster.stopping ?? [])
     return { eligible: [1, 2, 3].filter(isEligible), sessions: [1, 2, 3].filter(hasSession), ...rest }
   }
   const strict = { 'min.insync.replicas': '3', 'unclean.leader.election.enable': 'false', 'write.caching': 'true' }

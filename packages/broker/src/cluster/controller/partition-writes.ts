@@ -13,6 +13,7 @@ import {
   type TopicImage,
   type Uuid,
 } from '@ottla/metadata'
+import { brokersOnStoppingHosts } from './broker-hosts.ts'
 import type { ElectionRules } from './partition-change.ts'
 
 /** At level 1 or higher, partitions have eligible leader replicas (KIP-966). */
@@ -101,6 +102,7 @@ export function electionRules(
   eligible: (brokerId: number) => boolean = (id) => isEligible(image, id),
 ): (topic: Pick<TopicImage, 'id' | 'configs'>) => TopicRules {
   const usesElr = (image.features.levels.get(ELR_FEATURE) ?? 0) >= 1
+  const onStoppingHosts = brokersOnStoppingHosts(image)
   const known = new Map<Uuid, TopicRules>()
   return (topic) => {
     let rules = known.get(topic.id)
@@ -110,6 +112,7 @@ export function electionRules(
         isEligible: eligible,
         hasSession: (id) => image.sessions.has(id),
         cannotWrite: (id) => image.sessions.get(id)?.cannotWrite === true,
+        isOnStoppingHost: (id) => onStoppingHosts.has(id),
         minInSyncReplicas: settings.number('min.insync.replicas'),
         allowsUnclean: settings.boolean('unclean.leader.election.enable'),
         cachesWrites: settings.boolean('write.caching'),

@@ -4,7 +4,7 @@ import * as fc from '@ottla/base/testing/fast-check.ts'
 import { applyRevision, encodeSupports, supportsKey } from '@ottla/metadata'
 import { plaintext } from '../../testing/controller-fixture.ts'
 import { clusterImage } from '../../testing/plan-image.ts'
-import { type PlaceableBroker, placeableBroker, placeReplicas } from './placement.ts'
+import { type PlaceableBroker, placeableBroker, placeableBrokers, placeReplicas } from './placement.ts'
 
 const broker = (id: number, rack: string | null = null, fenced = false): PlaceableBroker => ({ id, rack, fenced })
 const request = { count: 3, replicationFactor: 2, start: 0 }
@@ -247,3 +247,36 @@ test('a partition’s replicas are distinct and leader counts differ by at most 
     ),
   )
 })
+
+// The brokers have the ids 1, 2 and so on. A capital letter is a broker that is down.
+// biome-ignore format: a table
+const ON_HOSTS: [rule: string, brokers: string, racks: string, replicationFactor: number, hosts: string[]][] = [
+  ['each host gets one replica', 'aabbcc', '', 3, ['abc']],
+  ['hosts of unequal size get one replica each', 'aaaabc', '', 3, ['abc']],
+  ['a host that is down gets its replica', 'aabbCC', '', 3, ['abc']],
+  ['a host that is down gets no replica if others are left', 'aabbCC', '', 2, ['ab']],
+  ['a running broker is preferred to a stopped one on its host', 'aAbBcC', '', 3, ['abc']],
+  ['the hosts of one rack get one replica each', 'aabbcc', 'xxxxyy', 3, ['abc']],
+  ['replicas share a host if there are too few', 'aabb', '', 3, ['aab', 'abb']],
+  ['all replicas are on the only host', 'aaaA', '', 3, ['aaa']],
+]
+
+for (const [rule, letters, racks, replicationFactor, expected] of ON_HOSTS) {
+  test(`with several brokers on a host, ${rule}`, () => {
+    const hosts = letters.toLowerCase()
+    const ids = Array.from(letters, (_, i) => i + 1)
+    const fenced = ids.filter((id) => letters[id - 1] !== hosts[id - 1])
+    const registrations = Object.fromEntries(ids.map((id) => [id, { rack: racks[id - 1] ?? null }]))
+    const brokers = placeableBrokers(clusterImage([], { brokers: ids, hosts, fenced, registrations }))
+    const placed = ids.flatMap((start) => placeReplicas(brokers, { count: 12, replicationFactor, start }))
+    const found = placed.map((replicas) =>
+      replicas
+        .map((id) => hosts[id - 1])
+        .toSorted()
+        .join(''),
+    )
+    assert.deepEqual([...new Set(found)].toSorted(), expected)
+    for (const id of placed.flat()) assert.ok(!fenced.includes(id) || !letters.includes(hosts[id - 1]!), `${id}`)
+    for (const [leader] of placed) assert.ok(!fenced.includes(leader!))
+  })
+}

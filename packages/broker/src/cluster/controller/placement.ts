@@ -2,19 +2,21 @@
  * Places replicas on brokers. Leaders are assigned round robin, and followers are spread over machines and racks. The functions are pure,
  * because the caller supplies the random start index.
  *
- * Replicas share a machine only if there are too few machines, and a rack only if there are too few racks. If all brokers are in one rack,
- * or none has a rack, machines are treated as racks.
+ * Replicas share a host or a machine only if there are too few of them, and a rack only if there are too few racks. If all brokers are in
+ * one rack, or none has a rack, machines are treated as racks. A host is a name (broker-hosts.ts), and a machine is a boot id: containers
+ * with their own names can share a machine, and only the name survives a reboot.
  *
  * Brokers are arranged in a ring in which racks alternate. Partitions are placed in rounds, and each round has one partition per broker.
  * Each replica goes to the allowed broker with the fewest replicas of the topic so far. Ties are broken by an order that is the same for
  * each leader, relative to its position in the ring. With racks of equal size, a full round therefore gives each broker the same number of
  * leaders and replicas. The tie-break order shifts with each round, and the followers of a leader take turns as the second replica, so that
  * the leaderships of a failed broker are spread over the other brokers. With unequal racks they are spread less evenly, because balanced
- * replica counts take precedence. A fenced broker, which may come back, is chosen only if no unfenced broker is left, and never as the
- * leader.
+ * replica counts take precedence. A fenced broker, which may come back, is chosen only if no unfenced broker is left, or to keep two
+ * replicas off one host. It is never the leader.
  */
 import { assert, getOrInsert } from '@ottla/base'
 import { isEligible, type MetadataImage } from '@ottla/metadata'
+import { hostOfBroker } from './broker-hosts.ts'
 import { isCordoned } from './cordoned-brokers.ts'
 
 /**
@@ -28,6 +30,8 @@ export interface PlaceableBroker {
   readonly rack: string | null
   /** Brokers with the same value run on the same machine. If omitted, the broker has its own machine. */
   readonly machine?: string
+  /** If omitted, the broker has its own host. */
+  readonly host?: string | undefined
   readonly fenced: boolean
 }
 
@@ -57,7 +61,8 @@ export function placeableBroker(image: MetadataImage, id: number): PlaceableBrok
   if (broker === undefined) return null
   const supports = image.supports.get(id)
   const machine = supports?.incarnation === broker.incarnation ? supports.machine : undefined
-  return { id, rack: broker.rack, fenced: !isEligible(image, id), ...(machine !== undefined && { machine }) }
+  const host = hostOfBroker(image, id)
+  return { id, rack: broker.rack, host, fenced: !isEligible(image, id), ...(machine !== undefined && { machine }) }
 }
 
 /** The replicas of each partition, the leader first. The caller has checked that there are enough brokers. */
@@ -175,12 +180,15 @@ export function spreadOverRacks(
 }
 
 /**
- * Returns the candidates that share the fewest machines with the existing replicas, and among those the fewest racks. Fenced candidates are
- * included only if all candidates are fenced.
+ * Returns the candidates that share a host with the fewest existing replicas. Among those, it prefers unfenced ones, then those that share
+ * the fewest machines, and then the fewest racks.
  */
 function bestSpread(candidates: readonly PlaceableBroker[], replicas: readonly PlaceableBroker[]): PlaceableBroker[] {
-  const unfenced = candidates.filter((broker) => !broker.fenced)
-  return lowest(unfenced.length > 0 ? unfenced : candidates, ({ machine, rack }) => {
+  const apart = lowest(candidates, ({ host }) =>
+    host === undefined ? 0 : replicas.filter((other) => other.host === host).length,
+  )
+  const unfenced = apart.filter((broker) => !broker.fenced)
+  return lowest(unfenced.length > 0 ? unfenced : apart, ({ machine, rack }) => {
     const onMachine = machine === undefined ? 0 : replicas.filter((other) => other.machine === machine).length
     return onMachine * (replicas.length + 1) + replicas.filter((other) => other.rack === rack).length
   })

@@ -31,7 +31,7 @@ import {
   type Uuid,
 } from '@ottla/metadata'
 import type { RegisterBroker } from '../commands/controller-client.ts'
-import { planRegisterBroker } from '../controller/broker-plans.ts'
+import { planRegisterBroker, planRetirement } from '../controller/broker-plans.ts'
 import type { LeasedSession } from './broker-session.ts'
 import type { DiskState } from './disk-watch.ts'
 import { planRevocation } from './session-revocation.ts'
@@ -86,6 +86,7 @@ export class Registration implements AsyncDisposable {
   #updating: Promise<void> | null = null
   /** Resolves when the disks no longer hang. Null while they do not. */
   #suspension: Deferred<void> | null = null
+  #onUnregistered: (() => void) | null = null
 
   private constructor(options: RegistrationOptions, epoch: number) {
     this.#options = options
@@ -186,12 +187,27 @@ export class Registration implements AsyncDisposable {
     await watcher.until((image) => !hasTransferableLeadership(image, broker.id), { signal: this.#stop.signal })
   }
 
+  /** Makes the shutdown unregister this broker, if it has no replicas then. `onUnregistered` is called if that has succeeded. */
+  unregisterAtShutdown(onUnregistered: () => void): void {
+    this.#onUnregistered = onUnregistered
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort()
     // Wait for the renewal to finish, because a write in flight could recreate the session key after it has been removed.
     await this.#renewing
-    if (this.#isStopping && this.session.lease?.isLive() === true) await this.#fenceItself()
+    if (this.#isStopping && this.session.lease?.isLive() === true && !(await this.#unregister()))
+      await this.#fenceItself()
     await this.session.lease?.release()
+  }
+
+  /** Returns whether this broker has unregistered itself. */
+  async #unregister(): Promise<boolean> {
+    const { store, watcher, broker } = this.#options
+    const removal = this.#onUnregistered && planRetirement(watcher.image, broker)
+    if (removal === null || (await store.commit(removal)).type !== 'committed') return false
+    this.#onUnregistered!()
+    return true
   }
 
   /**

@@ -343,3 +343,21 @@ test('the leader does not count among its followers', () => {
   for (const id of [2, 3]) fixture.addReport(id, 1)
   assert.deepEqual(fixture.deleted, [sessionKey(1), unresponsiveReportKey(1, 2), unresponsiveReportKey(1, 3)])
 })
+
+// biome-ignore format: a table
+const HOST_VOTES: [rule: string, hosts: string, reporters: number[], isRevoked: boolean][] = [
+  ['an isolated host with many brokers does not outvote another host', 'abbbc', [2, 3, 4], false],
+  ['one broker of each of two hosts outvotes their other brokers', 'abbbc', [2, 5], true],
+  ['two of four hosts are no majority, however many brokers they have', 'abbbcde', [2, 3, 4, 5], false],
+  ['each broker has a vote if the cluster is on one host', 'aaaa', [2, 3], true],
+]
+
+for (const [rule, hosts, reporters, isRevoked] of HOST_VOTES) {
+  test(rule, () => {
+    const brokers = Array.from(hosts, (_, i) => i + 1)
+    const fixture = new Fixture()
+    fixture.image = clusterImage([{ replicas: brokers, isr: brokers }], { brokers, hosts })
+    for (const id of reporters) fixture.addReport(id, 1)
+    assert.equal(fixture.deleted !== null, isRevoked)
+  })
+}

@@ -8,6 +8,8 @@
  * immediately, and rejoins without its leaderships. The commit that revokes the session also removes the reports. A report is attached to
  * its writer's lease, so the reports of a dead broker disappear.
  *
+ * Votes are counted by failure domain (broker-hosts.ts), or an isolated host with many brokers would outvote the others.
+ *
  * The same reports are written about a controller that brokers cannot reach (controller-watch.ts). Its term, but not its session, is
  * revoked once more than half of the other live brokers, and at least two, have reported it.
  */
@@ -23,6 +25,7 @@ import {
   type MetadataWatcher,
   unresponsiveReportKey,
 } from '@ottla/metadata'
+import { domainCount } from '../controller/broker-hosts.ts'
 import { planRevocation } from './session-revocation.ts'
 
 /** The minimum number of reports. If two brokers cannot reach each other, one report does not show which of them is isolated. */
@@ -184,13 +187,17 @@ function ifMostHaveReported(
     const key = unresponsiveReportKey(brokerId, id)
     const report = image.silentReports.get(key)
     return report !== undefined && report.sessionRevision === sessionRevision
-      ? [{ key, revision: report.revision }]
+      ? [{ id, key, revision: report.revision }]
       : []
   })
-  if (votes.length < VOTES_MIN || votes.length * 2 <= voters.size) return null
+  const count = domainCount(
+    image,
+    votes.map(({ id }) => id),
+  )
+  if (count < VOTES_MIN || count * 2 <= domainCount(image, [...voters])) return null
   return {
     ...ends,
-    ifRevision: [...ends.ifRevision, ...votes],
+    ifRevision: [...ends.ifRevision, ...votes.map(({ key, revision }) => ({ key, revision }))],
     deletes: [...ends.deletes, ...votes.map(({ key }) => key)],
   }
 }

@@ -419,7 +419,7 @@ export function rejectSingleBrokerData(disk: Disk, path: string): void {
   if (!disk.exists(`${path}/${META_PROPERTIES_NAME}`) || isMultiBrokerDirectory(disk, path)) return
   throw new LogDirectoryError(
     `Cannot use the data directory "${resolve(path)}" for multiple brokers: it contains data from a single broker. ` +
-      'Start that broker without --brokers, or give these brokers their own directory with --data.',
+      'Start that broker without --brokers, or give these brokers their own directory with --data. To add brokers to a host of a cluster, set brokers.per.host.',
   )
 }
 
