@@ -51,8 +51,9 @@ test('rejects 0.0.0.0 as an advertised address, and suggests a fix', async () =>
   assert.match(errors, /Set advertised\.listeners=PLAINTEXT:\/\/<.+>/)
 })
 
-test('a broker that listens on all interfaces advertises the configured address', async () => {
-  const options = { dataDir: directory.of('advertised'), listen: '0.0.0.0:0', args: ['--advertise', 'localhost:0'] }
+// tests/compat/ipv6.test.ts does the same with a wildcard address, in a network namespace.
+test('a broker advertises the configured address instead of the one that it listens on', async () => {
+  const options = { dataDir: directory.of('advertised'), listen: '127.0.0.1:0', args: ['--advertise', 'localhost:0'] }
   await using broker = await BrokerProcess.start(options)
   assert.equal(broker.host, 'localhost')
   await using client = await connect({ host: '127.0.0.1', port: broker.port })
