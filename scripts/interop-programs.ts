@@ -195,6 +195,16 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
+    name: 'hosts-guide',
+    path: 'chaos/hosts/guide.ts',
+    usage: '[two] [release]',
+    summary:
+      'Follows the guides for several brokers on each host under load: a power failure, an upgrade, growth and going back',
+    needs: ['root', 'iproute2', 'etcd', 'curl', 'openssl', LIBRDKAFKA],
+    duration: '3 to 4 min per scenario',
+    isNightly: true,
+  },
+  {
     name: 'hosts-kafka',
     path: 'chaos/hosts/unresponsive-kafka.ts',
     summary: 'Measures how long clients wait for an unresponsive Apache Kafka leader',

@@ -79,6 +79,11 @@ export class Hosts implements Disposable {
     return counted.reduce((sum, bytes) => sum + bytes, 0)
   }
 
+  /** Unplugs the host from the network, or plugs it in again. */
+  setLink(index: number, state: 'up' | 'down'): void {
+    run('ip', ['-n', namespaceName(index), 'link', 'set', 'eth0', state])
+  }
+
   /** Removes all drop rules. */
   heal(index: number): void {
     run('ip', ['netns', 'exec', namespaceName(index), 'iptables', '-w', '-F'])

@@ -17,8 +17,15 @@ const PARTITIONS = [0, 1]
 /** A client whose last acknowledgement is older than this is considered stalled. */
 const FLOWING_MS = 500
 
+interface Topics {
+  /** The partitions of each client's topic. */
+  readonly partitions: readonly number[]
+  /** Resolves when each partition has a full ISR. */
+  readonly untilInSync: () => Promise<void>
+}
+
 export class SteadyLoad implements AsyncDisposable {
-  readonly #client: Client
+  readonly #topics: Topics
   readonly #clients: readonly SteadyClient[]
 
   /** Resolves when the records of every client are acknowledged. `trusted` are the CAs that the clients trust. */
@@ -34,27 +41,30 @@ export class SteadyLoad implements AsyncDisposable {
       const place = { bootstrap: cluster.bootstrap, topic, partitions: PARTITIONS.length }
       clients.push(starting.use(new SteadyClient(kind, { ...place, credentials })))
     }
-    const load = new SteadyLoad(client, clients)
+    const untilInSync = async (): Promise<void> => {
+      for (const { topic } of clients) await untilIsr(client, topic, BROKER_IDS)
+    }
+    const load = new SteadyLoad(clients, { partitions: PARTITIONS, untilInSync })
     await load.flows()
     // From here on, the load owns the clients.
     starting.move()
     return load
   }
 
-  private constructor(client: Client, clients: readonly SteadyClient[]) {
-    this.#client = client
+  constructor(clients: readonly SteadyClient[], topics: Topics) {
+    this.#topics = topics
     this.#clients = clients
   }
 
   /** Resolves when every partition has a full ISR and is receiving writes. */
   async flows(): Promise<void> {
-    for (const { topic } of this.#clients) await untilIsr(this.#client, topic, BROKER_IDS)
+    await this.#topics.untilInSync()
     await waitUntil('acknowledgements to every client in every partition', async () => {
       const sinceMs = systemClock.wallMs() - FLOWING_MS
       const missing = this.#clients.flatMap(({ topic, acked, failures }) =>
-        PARTITIONS.filter((index) => !acked.some(({ partition, atMs }) => partition === index && atMs >= sinceMs)).map(
-          (index) => `${topic}-${index} (${failures.slice(-2).join('; ')})`,
-        ),
+        this.#topics.partitions
+          .filter((index) => !acked.some(({ partition, atMs }) => partition === index && atMs >= sinceMs))
+          .map((index) => `${topic}-${index} (${failures.slice(-2).join('; ')})`),
       )
       return missing.length === 0 ? { found: true } : { missing: missing.join(', ') }
     })
@@ -70,7 +80,10 @@ export class SteadyLoad implements AsyncDisposable {
       const times = acked.filter(({ partition }) => partition === index).map(({ atMs }) => atMs)
       return longestGapMs(times, { fromMs, untilMs })
     }
-    const gaps = this.#clients.map((one) => [one.kind.name, Math.max(...PARTITIONS.map((index) => gapOf(one, index)))])
+    const gaps = this.#clients.map((one) => [
+      one.kind.name,
+      Math.max(...this.#topics.partitions.map((index) => gapOf(one, index))),
+    ])
     return Object.fromEntries(gaps)
   }
 
@@ -79,7 +92,7 @@ export class SteadyLoad implements AsyncDisposable {
     await Promise.all(this.#clients.map((one) => one.finish()))
     for (const one of this.#clients) {
       assert.deepEqual(one.failures, [], `${one.kind.name} must report no failures`)
-      for (const partition of PARTITIONS) await checkPartition(client, { one, partition })
+      for (const partition of this.#topics.partitions) await checkPartition(client, { one, partition })
     }
     return this.#clients.reduce((sum, { acked }) => sum + acked.length, 0)
   }
