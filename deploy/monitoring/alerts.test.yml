@@ -39,6 +39,19 @@ tests:
             exp_annotations:
               summary: "5 partitions are offline: they have no leader"
               action: Start the brokers that host their replicas. If they are running, check their logs for stale or missing data. The console lists the partitions.
+  - name: a broker that is down is reported, although its host responds
+    interval: 15s
+    input_series:
+      - { series: 'ottla_host_broker_up{instance="a",broker="1"}', values: '1x24' }
+      - { series: 'ottla_host_broker_up{instance="a",broker="1001"}', values: '1x4 0x20' }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: OttlaBrokerDown
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a, broker: "1001" }
+            exp_annotations:
+              summary: Broker 1001 on a is unreachable
+              action: Check the broker's log, and restart the broker. Other replicas serve its partitions in the meantime.
   - name: a group that stands still is stuck, and one that works is not
     interval: 15s
     input_series:

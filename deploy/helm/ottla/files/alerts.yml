@@ -4,11 +4,11 @@ groups:
   - name: ottla
     rules:
       - alert: OttlaBrokerDown
-        expr: up{job="ottla"} == 0
+        expr: up{job="ottla"} == 0 or ottla_host_broker_up == 0
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: Broker {{ $labels.instance }} is unreachable
+          summary: Broker {{ with $labels.broker }}{{ . }} on {{ end }}{{ $labels.instance }} is unreachable
           action: Check the broker's log, and restart the broker. Other replicas serve its partitions in the meantime.
       - alert: OttlaClusterOnHold
         expr: max(ottla_cluster_on_hold) > 0

@@ -339,9 +339,11 @@ export const METRIC_SECTIONS = [
   {
     title: 'Hosts',
     about:
-      'Reported by the first broker of a host with `brokers.per.host`. It also reports all other metrics for each broker of the host, with the label `broker`.',
+      'With `brokers.per.host`, the first broker of a host reports every metric of this page for each broker of the host, with the label `broker`.',
     metrics: {
-      ottla_host_broker_up: gauge('Whether the broker has reported its metrics to its host.', { broker: 'broker id' }),
+      ottla_host_broker_up: gauge(
+        '1, or 0 for a broker that does not report its metrics to the first broker of its host.',
+      ),
     },
   },
 ] as const

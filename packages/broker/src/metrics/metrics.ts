@@ -92,6 +92,7 @@ export function metricsText(sources: MetricSources): string {
     rangeMetrics(sources),
     metric('ottla_groups', groups.groups),
     metric('ottla_committed_offsets', groups.offsets),
+    metric('ottla_host_broker_up', 1),
     metric('ottla_partitions', held.count),
     metric('ottla_offline_partitions', held.offline),
     metric('ottla_under_replicated_partitions', held.underReplicated),

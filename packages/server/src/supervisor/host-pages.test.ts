@@ -16,12 +16,19 @@ test('the metrics of a host describe each metric once, and label each sample wit
     { id: 3001, page: { status: 503, body: 'not ready\n' } },
   ])
   assert.equal(status, 200)
-  assert.deepEqual(body.split('\n').slice(2, -1), [
-    ...['1"} 1', '1001"} 0', '2001"} 1', '3001"} 0'].map((rest) => `ottla_host_broker_up{broker="${rest}`),
-    ...['# HELP a A.', '# TYPE a gauge', 'a{broker="1"} 1', 'a{broker="2001"} 6'],
-    ...['# TYPE h histogram', 'h_bucket{broker="1",le="1"} 2', 'h_sum{broker="1"} 3'],
-    ...['# TYPE c gauge', 'c{broker="2001",x="a b",exported_broker="7"} 4', 'c{broker="2001"} 5'],
-  ])
+  assert.deepEqual(
+    body
+      .replace(/^# HELP ottla_host.*\n/m, '')
+      .trimEnd()
+      .split('\n'),
+    [
+      ...['# HELP a A.', '# TYPE a gauge', 'a{broker="1"} 1', 'a{broker="2001"} 6'],
+      ...['# TYPE h histogram', 'h_bucket{broker="1",le="1"} 2', 'h_sum{broker="1"} 3'],
+      '# TYPE ottla_host_broker_up gauge',
+      ...['ottla_host_broker_up{broker="1001"} 0', 'ottla_host_broker_up{broker="3001"} 0'],
+      ...['# TYPE c gauge', 'c{broker="2001",x="a b",exported_broker="7"} 4', 'c{broker="2001"} 5'],
+    ],
+  )
 })
 
 test('a probe of a host succeeds only if it does for each broker, and otherwise names the brokers', () => {

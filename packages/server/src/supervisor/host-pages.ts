@@ -28,9 +28,9 @@ function hostProbe(pages: readonly BrokerPage[]): HostPage {
 function hostMetrics(pages: readonly BrokerPage[]): string {
   const families = new Map<string, { readonly owner: number; readonly lines: string[] }>()
   for (const { id, page } of pages) {
-    if (page?.status !== 200) continue
+    const text = page?.status === 200 ? page.body : metric('ottla_host_broker_up', 0)
     let lines: string[] = []
-    for (const line of page.body.split('\n')) {
+    for (const line of text.split('\n')) {
       const name = /^# (?:HELP|TYPE) (\S+)/.exec(line)?.[1]
       if (name !== undefined) {
         const family = families.get(name) ?? { owner: id, lines: [] }
@@ -40,9 +40,7 @@ function hostMetrics(pages: readonly BrokerPage[]): string {
       } else if (line !== '' && !line.startsWith('#')) lines.push(labeled(line, id))
     }
   }
-  const texts = Array.from(families.values(), ({ lines }) => `${lines.join('\n')}\n`)
-  const up = pages.map(({ id, page }) => [{ broker: `${id}` }, Number(page?.status === 200)] as const)
-  return metric('ottla_host_broker_up', up) + texts.join('')
+  return Array.from(families.values(), ({ lines }) => `${lines.join('\n')}\n`).join('')
 }
 
 /** A metric that a client has pushed may have its own label `broker`. It is renamed, as Prometheus would. */
