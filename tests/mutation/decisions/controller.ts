@@ -70,6 +70,13 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${FOLDER}/broker-hosts.ts`,
     decides: ['elected', 'fenced'],
     functions: ['failureDomains', 'brokersOnStoppingHosts'],
+    equivalent: [
+      ['\'\' → "Stryker was here!"', 'No listener has either name.'],
+      [
+        'domainCount(image) === image.brokers.size → false',
+        'This is a shortcut: no two replicas would share a domain.',
+      ],
+    ],
   },
   {
     path: `${FOLDER}/isr-plans.ts`,
