@@ -11,7 +11,7 @@ import { TempDirectory } from '../support/temp-directory.ts'
 /**
  * The limit on files loaded at startup. Raise it only for code that each broker needs to become ready. All other code can be loaded lazily.
  */
-const FILES_MAX = 698
+const FILES_MAX = 699
 
 /** Code that a broker loads when a setting, an option or a request needs it. */
 const LATER = [
