@@ -198,7 +198,7 @@ tests:
           - exp_labels: { severity: ticket, instance: a }
             exp_annotations:
               summary: "a is near its limit: its event loop delay is 128 ms"
-              action: &more-brokers A broker uses one core. If its host has idle cores, run more brokers on the host (docs/operate/clusters.md), and otherwise add a host. If "ottla top" shows other brokers as idle, run "ottla cluster balance" first.
+              action: &more-brokers A broker uses one core. If its host has idle cores, run more brokers on the host (docs/operate/hosts.md), and otherwise add a host. If "ottla top" shows other brokers as idle, run "ottla cluster balance" first.
           - exp_labels: { severity: ticket, instance: b, broker: "1002" }
             exp_annotations:
               summary: "Broker 1002 on b is near its limit: its event loop delay is 128 ms"

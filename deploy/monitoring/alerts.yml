@@ -144,7 +144,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ with $labels.broker }}Broker {{ . }} on {{ end }}{{ $labels.instance }} is near its limit: its event loop delay is {{ $value | humanize }} ms"
-          action: A broker uses one core. If its host has idle cores, run more brokers on the host (docs/operate/clusters.md), and otherwise add a host. If "ottla top" shows other brokers as idle, run "ottla cluster balance" first.
+          action: A broker uses one core. If its host has idle cores, run more brokers on the host (docs/operate/hosts.md), and otherwise add a host. If "ottla top" shows other brokers as idle, run "ottla cluster balance" first.
       - alert: OttlaBackgroundTaskFailing
         expr: ottla_background_task_failures{task!~"metadata-hold|expired-records|clock"} > 0
         for: 5m
