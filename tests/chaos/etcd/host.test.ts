@@ -24,7 +24,12 @@ test('a host grows, answers as one, refuses a taken id, and shrinks only after a
     })
   }
   const ottla = (host: BrokerProcess, line: string, file = '') => ottlaAt(host.bootstrap)(line.split(' '), { file })
-  const page = async (host: BrokerProcess, path: string) => await (await fetch(`${host.httpUrl}${path}`)).text()
+  // The supervisor waits only 5 s for each broker's part of a page.
+  const page = (host: BrokerProcess, path: string) =>
+    waitUntil<string>(`each broker's part of ${path}`, async () => {
+      const text = await (await fetch(`${host.httpUrl}${path}`)).text()
+      return /not responding|^ottla_host_broker_up\S* 0$/m.test(text) ? { missing: text } : { found: text }
+    })
   const values = async (host: BrokerProcess) => (await ottla(host, 'consume t')).trim().split('\n').toSorted()
   {
     await using single = await start(1)
