@@ -51,6 +51,11 @@ export async function commandLine(page: ManualPage): Promise<void> {
   const [segment] = globSync(page.directory.of('data/orders-0/*.log'))
   writeFileSync(segment!, readFileSync(segment!, 'latin1').replace('paid', 'void'), 'latin1')
   await page.run('log verify', { exitCode: 1 })
+
+  await using undamaged = await startBroker(page, { data: 'undamaged' })
+  await createTopic(undamaged, { name: 'orders' }, THREE_RECORDS.slice(0, 2))
+  await page.run('add-partitions')
+  await page.runUntilShown('topic describe')
 }
 
 export async function configuration(page: ManualPage): Promise<void> {
@@ -121,10 +126,12 @@ export async function security(page: ManualPage): Promise<void> {
   await using _authenticating = await startAsShown(page, '--add-scram')
   const admin = page.take('properties', 'username="admin"')
   page.env['OTTLA_COMMAND_CONFIG'] = page.directory.write('admin.properties', [admin])
-  page.directory.write('carol.properties', [admin.replace('"admin"', '"carol"')])
+  for (const user of ['bob', 'carol']) page.directory.write(`${user}.properties`, [admin.replace('admin', user)])
   page.directory.write('password.txt', ['secret-c'])
   for (const part of ['user set', 'User:alice', 'User:carol', 'acl list']) await page.run(part)
   await page.run('carol.properties', { exitCode: 6 })
+  await page.shell('ottla user set bob < password.txt')
+  await page.run('bob.properties', { exitCode: 6 })
   await page.run('acl remove')
   await page.run('user remove')
 }

@@ -1,9 +1,9 @@
-/** Runs the commands of the operator's manual on real brokers, and compares their output with the pages. */
+/** Runs the commands of the manual on real brokers, and compares their output with the pages. */
 import assert from 'node:assert/strict'
 import { basename } from 'node:path'
 import { test } from 'node:test'
 import { isOutput, manualBlocks } from '../../support/manual-blocks.ts'
-import { RUNBOOKS, RUNBOOKS_WITH_RELEASES, testRunbooks } from './runbooks.ts'
+import { DEVELOP_RUNBOOKS, RUNBOOKS, RUNBOOKS_WITH_RELEASES, testRunbooks } from './runbooks.ts'
 
 /** The pages whose output no test compares yet. Add no page here that a runbook can follow. */
 const UNCHECKED = ['hosts', 'postgresql']
@@ -19,4 +19,4 @@ test('each page of the operator’s manual that shows output has a runbook', () 
   )
 })
 
-await testRunbooks(RUNBOOKS)
+await Promise.all([testRunbooks(RUNBOOKS), testRunbooks(DEVELOP_RUNBOOKS, 'develop')])

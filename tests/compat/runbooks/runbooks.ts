@@ -1,4 +1,4 @@
-/** Lists the pages of docs/operate whose output a test compares with a real run. CONTRIBUTING.md describes how to add and update one. */
+/** Lists the pages of the manual whose output a test compares with a real run. CONTRIBUTING.md describes how to add and update one. */
 import { describe, test } from 'node:test'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { needs, type ToolName } from '../../support/debian.ts'
@@ -6,12 +6,13 @@ import { ManualPage } from '../../support/manual-page.ts'
 import { commandOf, releases } from '../../support/releases.ts'
 import * as broker from './broker-pages.ts'
 import * as cluster from './cluster-pages.ts'
+import * as develop from './develop-pages.ts'
 import { createTopic, startBroker } from './states.ts'
 
 /** The function that follows a page, and the programs that it needs. */
 type Runbook = readonly [follow: (page: ManualPage) => Promise<void>, ...tools: ToolName[]]
 
-/** The slowest pages come first. */
+/** The pages of docs/operate. The slowest come first. */
 export const RUNBOOKS: Readonly<Record<string, Runbook>> = {
   'disaster-recovery': [cluster.disasterRecovery, 'etcd-server'],
   clusters: [cluster.clusters, 'etcd-server'],
@@ -30,17 +31,25 @@ export const RUNBOOKS: Readonly<Record<string, Runbook>> = {
   storage: [broker.storage],
 }
 
+/** The pages of docs/develop that show the output of commands. */
+export const DEVELOP_RUNBOOKS: Readonly<Record<string, Runbook>> = {
+  'consumer-groups': [develop.consumerGroups],
+  transactions: [develop.transactions],
+  schemas: [develop.schemas],
+  'schema-compatibility': [develop.schemaCompatibility],
+}
+
 /** These pages need an earlier release, so they belong to the long tier. */
 export const RUNBOOKS_WITH_RELEASES: Readonly<Record<string, Runbook>> = { upgrading: [upgrading] }
 
-export async function testRunbooks(runbooks: Readonly<Record<string, Runbook>>): Promise<void> {
+export async function testRunbooks(runbooks: Readonly<Record<string, Runbook>>, folder = 'operate'): Promise<void> {
   // Each directory and process of the concurrent pages has a listener that removes it when this process exits.
   process.setMaxListeners(100)
   const options = await Array.fromAsync(Object.values(runbooks), ([, ...tools]) => needs(...tools))
-  describe('the runbooks', { concurrency: 3 }, () => {
+  describe(`the runbooks of docs/${folder}`, { concurrency: 3 }, () => {
     for (const [index, [name, [follow]]] of Object.entries(runbooks).entries()) {
       test(`the commands of ${name}.md print what the page shows`, options[index], async () => {
-        using page = new ManualPage(`docs/operate/${name}.md`)
+        using page = new ManualPage(`docs/${folder}/${name}.md`)
         await follow(page)
         page.assertAllOutputCompared()
       })

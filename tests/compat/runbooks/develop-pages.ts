@@ -1,0 +1,44 @@
+/** The runbooks of docs/develop. tests/e2e/manual.test.ts runs the TypeScript blocks of these pages. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import type { ManualPage } from '../../support/manual-page.ts'
+import { createTopic, produce, startBroker } from './states.ts'
+
+export async function consumerGroups(page: ManualPage): Promise<void> {
+  await using broker = await startBroker(page)
+  const ordersAt = (partition: number, hours: readonly number[]) =>
+    hours.map((hour) => ({ partition, value: 'order', timestampMs: Date.UTC(2025, 5, 1, hour) }))
+  const topic = { name: 'orders', partitions: 2, configs: { 'retention.ms': '-1' } }
+  await createTopic(broker, topic, [...ordersAt(0, [10, 11, 13, 14]), ...ordersAt(1, [11, 13, 14])])
+  await page.shell('ottla consume orders --group billing --count 7')
+  await produce(broker, 'orders', ordersAt(0, [15, 16]))
+  await page.runUntilShown('group describe')
+  for (const part of ['reset-offsets', '--execute']) await page.run(part)
+}
+
+export async function transactions(page: ManualPage): Promise<void> {
+  await using broker = await startBroker(page, { settings: ['transaction.state.log.num.partitions=1'] })
+  page.substitute('kafka1:9092', broker.bootstrap)
+  page.substitute("from 'ottla'", `from '${import.meta.resolve('@ottla/client/kafka')}'`)
+  await page.run('topic create')
+  const file = page.directory.write('billing.mts', [page.take('ts', 'transactionalId')])
+  const program = spawn(process.execPath, [file], { stdio: ['ignore', 'ignore', 'inherit'] })
+  const closed = once(program, 'close')
+  try {
+    await page.runUntilShown('consume invoices')
+  } finally {
+    program.kill('SIGKILL')
+    await closed
+  }
+}
+
+export async function schemas(page: ManualPage): Promise<void> {
+  await using _broker = await startBroker(page, { settings: ['transaction.state.log.num.partitions=1'] })
+  for (const part of ['schema register', '--decode']) await page.run(part)
+}
+
+export async function schemaCompatibility(page: ManualPage): Promise<void> {
+  await using _broker = await startBroker(page, { settings: ['transaction.state.log.num.partitions=1'] })
+  for (const part of ['schema register', 'with-default']) await page.run(part)
+  await page.run('without-default', { exitCode: 1 })
+}
