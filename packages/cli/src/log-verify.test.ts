@@ -53,6 +53,14 @@ test('verifies the data directory of every broker of a single-process cluster', 
   assert.match(out, /^damage \/data\/broker-2\/t-0\/0+\.log at 118: .*\n2 segments, .*: 1 damaged/)
 })
 
+test('verifies the further brokers of a host together with the first', async () => {
+  const second = Object.entries({ ...damagedDirectory(), '/data/meta.properties': Buffer.from('version=1\n') })
+  const moved = second.map(([path, bytes]) => [path.replace('/data/', '/data/broker.1001/'), bytes])
+  const { code, out } = await run(['log', 'verify', '/data'], { ...dataDirectory(), ...Object.fromEntries(moved) })
+  assert.equal(code, 1)
+  assert.match(out, /^damage \/data\/broker\.1001\/t-0\/0+\.log at 118: .*\n2 segments, .*: 1 damaged/)
+})
+
 test('reports corruption with its file and position, and exits with code 1', async () => {
   for (const path of ['/data', '/data/t-0', SEGMENT]) {
     const { code, out, err } = await run(['log', 'verify', path], damagedDirectory())

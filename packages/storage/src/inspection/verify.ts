@@ -44,6 +44,8 @@ const LAGGING = 'recovery after an unclean shutdown scans all of these segments,
 const LAGGING_SEGMENTS_MIN = 2
 
 const PARTITION_DIRECTORY = /^(.+)-(\d+)$/
+/** The log directory of a further broker of `brokers.per.host`. */
+const BROKER_OF_HOST = /^broker\.\d+$/
 const LEFTOVERS = new Map([
   [DELETED_SUFFIX, 'is being deleted; the next startup completes the deletion'],
   [CLEANED_SUFFIX, 'from an interrupted compaction; the next startup removes it'],
@@ -120,9 +122,9 @@ async function verifyLogDirectory(path: string, verified: Verified, options: Ver
     options.report({ file: `${path}/${name}`, position: null, problem: 'leftover file', meaning, severity: 'note' })
   }
   for (const { name, isDirectory } of entries) {
-    if (!isDirectory || !PARTITION_DIRECTORY.test(name)) continue
+    if (!isDirectory || !(PARTITION_DIRECTORY.test(name) || BROKER_OF_HOST.test(name))) continue
     const directory = `${path}/${name}`
-    // In a local cluster, each subdirectory is a broker's log directory, whose name may resemble that of a partition directory.
+    // With several brokers, a subdirectory can be a broker's log directory, whose name may resemble that of a partition directory.
     if (options.disk.exists(`${directory}/${META_PROPERTIES_NAME}`)) {
       await verifyLogDirectory(directory, verified, options)
     } else logs.set(name, await verifyPartition(directory, { verified, options, journaled: journal.get(name) }))
