@@ -327,4 +327,9 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ],
     ],
   },
+  {
+    path: 'packages/broker/src/lifecycle/retired-directories.ts',
+    decides: ['deleted'],
+    functions: ['removeRetiredDirectories'],
+  },
 ]

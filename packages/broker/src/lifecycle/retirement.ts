@@ -4,9 +4,7 @@
  *
  * Invariant: a broker unregisters itself only if the metadata assigns no replica to it.
  */
-import type { Disk } from '@ottla/base/disk'
 import { pause } from '@ottla/base/time'
-import { META_PROPERTIES_NAME } from '@ottla/storage'
 import { hasReplicaOn } from '../cluster/controller/broker-plans.ts'
 import type { Registration } from '../cluster/membership/registration.ts'
 import type { Retirement } from '../start-options.ts'
@@ -37,16 +35,4 @@ export function retireWhenDrained(parts: Assembly, registration: Registration, r
     retirement.onDrained()
   }
   void watch()
-}
-
-/**
- * Removes the log directories of a broker that has retired and stopped. Subdirectories stay, because they hold records that were preserved
- * for the operator. `meta.properties` goes last, so that after a crash the broker starts and retires again. Rejects with DiskError.
- */
-export async function removeRetiredDirectories(paths: readonly string[], disk: Disk): Promise<void> {
-  for (const path of paths) {
-    const files = disk.list(path).filter(({ name, isDirectory }) => !isDirectory && name !== META_PROPERTIES_NAME)
-    for (const name of [...files.map(({ name }) => name), META_PROPERTIES_NAME]) disk.remove(`${path}/${name}`)
-    if (disk.list(path).length === 0) await disk.removeTree(path)
-  }
 }

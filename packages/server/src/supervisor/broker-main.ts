@@ -70,7 +70,7 @@ async function run({
     await broker[Symbol.asyncDispose]()
   }
   if (obsolete.length === 0) return
-  const { removeRetiredDirectories } = await import('@ottla/broker/retirement')
+  const { removeRetiredDirectories } = await import('@ottla/broker/retired-directories')
   send({ type: 'retired' })
   await removeRetiredDirectories(obsolete, new NodeDisk())
   logger.info('This broker has left the cluster', { event: 'broker.retired' })

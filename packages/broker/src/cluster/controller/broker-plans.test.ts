@@ -270,6 +270,7 @@ test('a broker retires only without replicas, and only in its registered incarna
     puts: [],
     deletes: [brokerKey(3), supportsKey(3), brokerDataKey(3), sessionKey(3)],
   })
+  assert.equal(planRetirement(image, plaintext(2)), null)
   assert.equal(planRetirement(withEmptyTopic, plaintext(2)), null)
   assert.equal(planRetirement(image, { id: 3, incarnation: 'earlier' }), null)
   assert.equal(planRetirement(image, plaintext(4)), null)
