@@ -8,6 +8,8 @@ const TOPIC_DEFAULTS = OTTLA_TOPIC_KEYS.flatMap(({ type, defaultValue, valid, le
 )
 
 export const BROKERS_PER_HOST_MAX = 64
+/** The difference between the ids of consecutive brokers of a host. */
+export const HOST_ID_STEP = 1000
 
 export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   ...TOPIC_DEFAULTS,

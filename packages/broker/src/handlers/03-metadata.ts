@@ -26,7 +26,7 @@ import {
 } from '@ottla/metadata'
 import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { domainCount } from '../cluster/controller/broker-hosts.ts'
+import { independentCount } from '../cluster/controller/broker-hosts.ts'
 import { automaticTopic } from '../cluster/controller/internal-topics.ts'
 import type { Partitions } from '../partition/partitions.ts'
 import {
@@ -186,8 +186,8 @@ class MissingTopics {
       const quotaEntity = quotaEntityOf(context, { strictSince: 0 })
       for (let from = 0; from < names.length; from += CREATED_AT_ONCE_MAX) {
         const some = names.slice(from, from + CREATED_AT_ONCE_MAX)
-        const domains = domainCount(image())
-        const commands = some.map((name) => automaticTopic(name, config(), domains))
+        const brokerCount = independentCount(image())
+        const commands = some.map((name) => automaticTopic(name, config(), brokerCount))
         const outcomes = await controller.createTopics(commands, { validateOnly: false, quotaEntity: quotaEntity })
         for (const [i, rejection] of outcomes.entries()) {
           if (rejection instanceof ProtocolError) rejected.push({ name: some[i]!, rejection })

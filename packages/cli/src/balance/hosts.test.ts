@@ -44,6 +44,7 @@ const CASES: [rule: string, Shape, hostsOfPartitions: string, replicasOfBrokers:
   ['replicas on one host are separated', { hosts: 'aabbcc', replicas: [1, 2, 3] }, 'abc', '6 6 6 6 6 6', 0],
   ['they are also separated within a rack', { hosts: 'aabbcc', racks: 'xxxxyy', replicas: [1, 2, 5] }, 'abc', '6 6 6 6 6 6', 0],
   ['balancing does not join them within a rack', { hosts: 'abcaaa', racks: 'xxxxxx', replicas: [1, 2, 3] }, 'abc', '3 12 12 3 3 3', 0],
+  ['a name that spans racks costs no partition a rack', { hosts: 'aaab', racks: 'xyzx', replicas: [1, 2, 3] }, 'aaa aab', '6 12 12 6', 0],
   ['drained brokers leave their replicas to their host', { hosts: 'abcabc', replicas: [4, 5, 3], drain: [4, 5, 6] }, 'abc', '12 12 12 0 0 0', 0],
   ['a drained host leaves its replicas to an unused host', { hosts: 'abCCdd', replicas: [1, 2, 3], drain: [3, 4] }, 'abd', '12 12 0 0 6 6', 0],
   ['the host of a stopped replica is avoided', { hosts: 'aBbcd', replicas: [1, 2, 4], drain: [4] }, 'abd', '12 12 0 0 12', 0],

@@ -5,7 +5,7 @@
  * The weight of a partition is its size in bytes plus a small constant. Without the constant, empty partitions would never move to a new
  * broker.
  */
-import { firstIndex, getOrInsert } from '@ottla/base'
+import { firstIndex, getOrInsert, namesAcrossRacks } from '@ottla/base'
 import type { BalancedBroker, ClusterState } from './cluster-state.ts'
 
 /**
@@ -66,7 +66,9 @@ export class Placement {
     // The constant part of the weight is an integer, so that sums of weights do not depend on the order of additions.
     const extra = Math.max(1, Math.round((EMPTY_WEIGHT * totalBytes) / Math.max(1, partitions.length)))
     this.#holders = holdersOf(brokers)
-    this.#hosts = hosts ?? new Map(brokers.map(({ id, host }) => [id, host]))
+    const shared = namesAcrossRacks(brokers)
+    const named = hosts ?? new Map(brokers.map(({ id, host }) => [id, host]))
+    this.#hosts = new Map([...named].filter(([, host]) => !shared.has(host)))
     this.#partitions = partitions.map(({ topic, bytes, isMoving, replicas, leader }) => {
       const offlineCount = replicas.filter((id) => !this.#holders.has(id)).length
       // Replicas are copied from the leader, so a move without a leader would never complete.

@@ -1,5 +1,6 @@
 /** Pure functions that find the brokers which fail together, because their inter-broker endpoints have the same host (`hostOf`). */
-import { hostOf } from '@ottla/base'
+import { hostOf, namesAcrossRacks } from '@ottla/base'
+import { HOST_ID_STEP } from '@ottla/config'
 import { endpointOf, type MetadataImage } from '@ottla/metadata'
 
 /** Returns undefined if the broker has registered no address. Without a controller, the first listener stands in. */
@@ -12,17 +13,28 @@ export function hostOfBroker(image: MetadataImage, id: number): string | undefin
 
 /**
  * Returns a function that names the failure domain of a broker, which is its host. If the whole cluster is on one host, only the failure of
- * a process can be survived, so each broker is its own domain.
+ * a process can be survived, so each broker is its own domain. So is a broker whose host name spans racks.
  */
 export function failureDomains(image: MetadataImage): (id: number) => string | number {
   const hosts = new Map(image.brokers.keys().map((id) => [id, hostOfBroker(image, id)]))
   const isOneHost = new Set(hosts.values().filter((host) => host !== undefined)).size === 1
-  return (id) => (isOneHost ? id : (hosts.get(id) ?? id))
+  const shared = namesAcrossRacks(Array.from(image.brokers, ([id, { rack }]) => ({ host: hosts.get(id), rack })))
+  return (id) => (isOneHost || shared.has(hosts.get(id)) ? id : (hosts.get(id) ?? id))
 }
 
 /** The number of failure domains of these brokers. Default: of all registered brokers. */
 export function domainCount(image: MetadataImage, ids: readonly number[] = [...image.brokers.keys()]): number {
   return new Set(ids.map(failureDomains(image))).size
+}
+
+/**
+ * Counts these brokers, but only once for each `brokers.per.host` or pod, whose brokers always restart together. They are recognized by their
+ * host and their ids. Other brokers of one host can restart one at a time, which further replicas survive. Default: all registered brokers.
+ */
+export function independentCount(image: MetadataImage, ids: readonly number[] = [...image.brokers.keys()]): number {
+  const firstOf = (id: number): number =>
+    hostOfBroker(image, id % HOST_ID_STEP) === hostOfBroker(image, id) ? id % HOST_ID_STEP : id
+  return new Set(ids.map(firstOf)).size
 }
 
 /**

@@ -10,26 +10,26 @@ import type { CreateTopic } from '../commands/controller-client.ts'
 
 /**
  * The command that auto-creates a topic. An internal topic without a configured replication factor gets at most as many replicas as there
- * are failure domains (broker-hosts.ts), so that a single broker can also coordinate groups, and replicas do not share a host.
+ * are brokers (`independentCount`), so that a single broker can also coordinate groups.
  */
-export function automaticTopic(name: string, config: BrokerConfig, domainCount: number): CreateTopic {
+export function automaticTopic(name: string, config: BrokerConfig, brokerCount: number): CreateTopic {
   const settings = INTERNAL.get(name)
   if (settings === undefined) return { name, partitionCount: -1, replicationFactor: -1, assignments: [], configs: [] }
   return {
     name,
     partitionCount: config.int(`${settings.prefix}.num.partitions`),
-    replicationFactor: replicationFactor(`${settings.prefix}.replication.factor`, config, domainCount),
+    replicationFactor: replicationFactor(`${settings.prefix}.replication.factor`, config, brokerCount),
     assignments: [],
     configs: Object.entries(settings.configs).map(([key, value]) => ({ name: key, value: textOf(value, config) })),
   }
 }
 
 /** The target replication factor of an internal topic; null for other topics, or if an operator has configured it. */
-export function wantedReplicas(name: string, config: BrokerConfig, domainCount: number): number | null {
+export function wantedReplicas(name: string, config: BrokerConfig, brokerCount: number): number | null {
   const settings = INTERNAL.get(name)
   if (settings === undefined) return null
   const key = `${settings.prefix}.replication.factor`
-  return config.isSet(key) ? null : replicationFactor(key, config, domainCount)
+  return config.isSet(key) ? null : replicationFactor(key, config, brokerCount)
 }
 
 /**
@@ -72,9 +72,9 @@ export function withInternalPolicy(name: string, configs: ReadonlyMap<string, st
     : new Map([...configs, ['cleanup.policy', policy]])
 }
 
-function replicationFactor(key: string, config: BrokerConfig, domainCount: number): number {
+function replicationFactor(key: string, config: BrokerConfig, brokerCount: number): number {
   const factor = config.int(key)
-  return config.isSet(key) ? factor : Math.max(1, Math.min(factor, domainCount))
+  return config.isSet(key) ? factor : Math.max(1, Math.min(factor, brokerCount))
 }
 
 interface InternalTopic {

@@ -24,7 +24,7 @@ import {
   type Uuid,
 } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import { domainCount } from './broker-hosts.ts'
+import { independentCount } from './broker-hosts.ts'
 import { isCordoned } from './cordoned-brokers.ts'
 import { returnCheck } from './displaced-logs.ts'
 import { wantedReplicas } from './internal-topics.ts'
@@ -181,14 +181,14 @@ function planUnfence(image: MetadataImage, broker: BrokerRegistration, { config 
 }
 
 /**
- * Internal topics are created with at most as many replicas as there were failure domains. They gain replicas as others join, up to the
+ * Internal topics are created with at most as many replicas as there were independent brokers. They gain replicas as others join, up to the
  * replication factor that a new topic would get now. The replicas are added through a reassignment, so that the topics remain writable. A
  * replica on an unregistered broker can never rejoin the ISR, so it is replaced, or removed if there is no other broker.
  */
 function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions): ChangeSet[] {
   const eligible = [...image.brokers.keys()].filter((id) => isEligible(image, id) && !isCordoned(image, id))
   const brokers = eligible.toSorted((a, b) => a - b)
-  const domains = domainCount(image, brokers)
+  const brokerCount = independentCount(image, brokers)
   const rulesOf = electionRules(image, config)
   const internal = [...image.topicsById.values()].filter(({ name }) => wantedReplicas(name, config, 1) !== null)
   return editPartitions(
@@ -199,7 +199,7 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
       // Skip a partition that an operator is reassigning.
       if (removing.length > 0) return partition
       const replicas = partition.replicas.filter((id) => image.brokers.has(id))
-      const missing = wantedReplicas(topic.name, config, domains)! - replicas.length
+      const missing = wantedReplicas(topic.name, config, brokerCount)! - replicas.length
       if (missing <= 0 && replicas.length === partition.replicas.length) return partition
       const others = brokers.filter((id) => !replicas.includes(id))
       const rotation = others.map((_, i) => others[(index + i) % others.length]!)

@@ -4,7 +4,7 @@ import * as fc from '@ottla/base/testing/fast-check.ts'
 import { applyRevision, encodeSupports, supportsKey } from '@ottla/metadata'
 import { plaintext } from '../../testing/controller-fixture.ts'
 import { clusterImage } from '../../testing/plan-image.ts'
-import { type PlaceableBroker, placeableBroker, placeableBrokers, placeReplicas } from './placement.ts'
+import { type PlaceableBroker, placeableBroker, placeableBrokers, placeReplicas, spreadOverRacks } from './placement.ts'
 
 const broker = (id: number, rack: string | null = null, fenced = false): PlaceableBroker => ({ id, rack, fenced })
 const request = { count: 3, replicationFactor: 2, start: 0 }
@@ -280,3 +280,10 @@ for (const [rule, letters, racks, replicationFactor, expected] of ON_HOSTS) {
     for (const [leader] of placed) assert.ok(!fenced.includes(leader!))
   })
 }
+
+test('a name that spans racks, as that of a load balancer does, does not keep replicas out of a rack', () => {
+  const brokers = Array.from('xyzx', (rack, i) => ({ ...broker(i + 1, rack), host: i < 3 ? 'lb' : 'own' }))
+  const placed = placeReplicas(brokers, { count: 12, replicationFactor: 3, start: 0 })
+  for (const ids of placed) assert.deepEqual(ids.map((id) => brokers[id - 1]!.rack).toSorted(), ['x', 'y', 'z'])
+  assert.deepEqual(spreadOverRacks(brokers.slice(1), { beside: brokers.slice(0, 1), count: 2 }), [2, 3])
+})

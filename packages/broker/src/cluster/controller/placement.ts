@@ -14,7 +14,7 @@
  * replica counts take precedence. A fenced broker, which may come back, is chosen only if no unfenced broker is left, or to keep two
  * replicas off one host. It is never the leader.
  */
-import { assert, getOrInsert } from '@ottla/base'
+import { assert, getOrInsert, namesAcrossRacks } from '@ottla/base'
 import { isEligible, type MetadataImage } from '@ottla/metadata'
 import { hostOfBroker } from './broker-hosts.ts'
 import { isCordoned } from './cordoned-brokers.ts'
@@ -67,7 +67,7 @@ export function placeableBroker(image: MetadataImage, id: number): PlaceableBrok
 
 /** The replicas of each partition, the leader first. The caller has checked that there are enough brokers. */
 export function placeReplicas(brokers: readonly PlaceableBroker[], request: PlacementRequest): number[][] {
-  const all = withMachinesAsRacks(brokers)
+  const all = withMachinesAsRacks(withinRacks(brokers))
   const circle = alternateRacks(all.filter((broker) => !broker.fenced))
   const fenced = all.filter((broker) => broker.fenced)
   assert(circle.length > 0, 'Replica placement requires at least one unfenced broker')
@@ -171,9 +171,10 @@ export function spreadOverRacks(
   candidates: readonly PlaceableBroker[],
   { beside, count }: { beside: readonly PlaceableBroker[]; count: number },
 ): number[] {
+  const others = withinRacks([...candidates, ...beside]).slice(0, candidates.length)
   const chosen: PlaceableBroker[] = []
-  while (chosen.length < Math.min(count, candidates.length)) {
-    const left = candidates.filter((broker) => !chosen.includes(broker))
+  while (chosen.length < Math.min(count, others.length)) {
+    const left = others.filter((broker) => !chosen.includes(broker))
     chosen.push(bestSpread(left, [...beside, ...chosen])[0]!)
   }
   return chosen.map((broker) => broker.id)
@@ -198,6 +199,12 @@ function lowest(brokers: readonly PlaceableBroker[], costOf: (broker: PlaceableB
   const costs = brokers.map(costOf)
   const least = Math.min(...costs)
   return brokers.filter((_, i) => costs[i] === least)
+}
+
+/** Drops the host names that span racks. Each host is then within one rack, so separating hosts first costs no rack. */
+function withinRacks(brokers: readonly PlaceableBroker[]): PlaceableBroker[] {
+  const shared = namesAcrossRacks(brokers)
+  return brokers.map((broker) => (shared.has(broker.host) ? { ...broker, host: undefined } : broker))
 }
 
 /** Treats each machine as a rack. Returns the brokers unchanged if there are several racks, or if no two brokers share a machine. */

@@ -9,7 +9,7 @@ import type { MetadataImage, PartitionImage, TopicImage, Uuid } from '@ottla/met
 import { ProtocolError } from '@ottla/protocol'
 import { partitionOfKey } from '@ottla/protocol/persisted/key-partition.ts'
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
-import { domainCount } from '../../cluster/controller/broker-hosts.ts'
+import { independentCount } from '../../cluster/controller/broker-hosts.ts'
 import { automaticTopic } from '../../cluster/controller/internal-topics.ts'
 import type { Partition } from '../../partition/partition.ts'
 
@@ -79,7 +79,7 @@ export class InternalTopic {
 
   async #make(): Promise<void> {
     const { topicName: name, controller, config, image, logger } = this.#options
-    const [outcome] = await controller.createTopics([automaticTopic(name, config(), domainCount(image()))], {
+    const [outcome] = await controller.createTopics([automaticTopic(name, config(), independentCount(image()))], {
       validateOnly: false,
     })
     if (!(outcome instanceof ProtocolError) || outcome.error === 'TOPIC_ALREADY_EXISTS') return
