@@ -11,6 +11,7 @@ import type { MetadataStore } from '@ottla/metadata'
 import { portsFor } from './default-ports.ts'
 import {
   directoryOfBroker,
+  hasBrokerData,
   isMultiBrokerDirectory,
   lockOrExplain,
   rejectSingleBrokerData,
@@ -127,6 +128,15 @@ export function optionsWithExternalStore(options: StartOptions, id: number): Sta
   const nodeId = String(config.nodeId + id - 1)
   const ids = config.isNodeIdGiven ? { 'node.id': nodeId, 'broker.id': nodeId } : {}
   return optionsAt(options, id, ids)
+}
+
+/** Returns the node ids that `optionsWithExternalStore` specifies for brokers without data, by the number of the broker. */
+export function newNodeIdsOf(options: LocalClusterOptions): Map<number, number> {
+  const { brokers, dataDirectory = DEFAULT_DIRECTORY } = options
+  const [{ config }, { disk }] = [configFor(options), portsFor(options)]
+  const numbers = Array.from({ length: config.isNodeIdGiven ? brokers : 0 }, (_, index) => index + 1)
+  const empty = numbers.filter((id) => !hasBrokerData(disk, dataDirectory, id))
+  return new Map(empty.map((id) => [id, config.nodeId + id - 1]))
 }
 
 /** The options of a broker in a cluster with its own metadata store. Its node id is `id`. */

@@ -12,13 +12,12 @@
  * The dot keeps the first broker, of any version, from mistaking these directories for partitions.
  */
 import type { Disk } from '@ottla/base/disk'
-import { BROKERS_PER_HOST_MAX, type BrokerConfig, ConfigError, parseMetadataStore } from '@ottla/config'
+import { BROKERS_PER_HOST_MAX, type BrokerConfig, ConfigError, HOST_ID_STEP, parseMetadataStore } from '@ottla/config'
 import { META_PROPERTIES_NAME } from '@ottla/storage'
-import { movedListeners, movedPort } from './cluster-options.ts'
+import { isFormatted, movedListeners, movedPort } from './cluster-options.ts'
 import { bracketed, configFor, type StartOptions } from './start-options.ts'
 
 const SETTING = 'brokers.per.host'
-const ID_STEP = 1000
 const PORT_STEP = 10
 const PORT_MAX = 65_535
 const CORDONED = 'cordoned.log.dirs'
@@ -58,11 +57,24 @@ export function brokersOfHost(options: StartOptions, disk: Pick<Disk, 'exists'>)
   })
 }
 
+/**
+ * Throws ConfigError if `--brokers auto` is about to set up a host of a cluster. It would take the ids after `node.id`, which the next hosts
+ * need. A directory that already has such brokers keeps starting.
+ */
+export function checkOnePerCore(options: StartOptions, cores: number): void {
+  const { config } = configFor(options)
+  if (problemOf(config) !== null || isFormatted(options)) return
+  throw new ConfigError([
+    `Cannot use --brokers auto on a host of a cluster: its brokers would take the ids from ${config.nodeId} upwards, which other hosts need. ` +
+      `Remove --brokers, and set ${SETTING}=${Math.min(cores, BROKERS_PER_HOST_MAX)} or fewer`,
+  ])
+}
+
 function problemOf(config: BrokerConfig): string | null {
   if (parseMetadataStore(config.text('metadata.store')!).type === 'embedded')
     return 'set metadata.store to etcd or PostgreSQL. For a cluster on one machine, use --brokers instead'
-  if (!config.isNodeIdGiven || config.nodeId >= ID_STEP)
-    return `set node.id to a number below ${ID_STEP} that no other host has. The other brokers of this host add multiples of ${ID_STEP} to it`
+  if (!config.isNodeIdGiven || config.nodeId >= HOST_ID_STEP)
+    return `set node.id to a number below ${HOST_ID_STEP} that no other host has. The other brokers of this host add multiples of ${HOST_ID_STEP} to it`
   return null
 }
 
@@ -108,7 +120,7 @@ function optionsOfSlot(
 }
 
 function idOf(config: BrokerConfig, slot: number): number {
-  return config.nodeId + slot * ID_STEP
+  return config.nodeId + slot * HOST_ID_STEP
 }
 
 function directoryOf(path: string, config: BrokerConfig, slot: number): string {

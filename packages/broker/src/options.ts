@@ -7,6 +7,7 @@ export {
   isFormatted,
   type LocalClusterOptions,
   lockSharedDirectory,
+  newNodeIdsOf,
   openSharedStore,
   optionsOfBroker,
   optionsWithExternalStore,

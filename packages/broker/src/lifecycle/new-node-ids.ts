@@ -20,7 +20,7 @@ export async function checkNewNodeIds(
     const endpoint = registered && endpointOf(registered, listener)
     if (endpoint === undefined || hostOf(endpoint) === own) continue
     throw new DuplicateBrokerError(
-      `Cannot start broker ${id} on ${own}: this id belongs to ${endpoint.host}. Give each host its own node.id. ` +
+      `Cannot start broker ${id} on ${own}: this id belongs to ${endpoint.host}. Give each host its own node.id, and use brokers.per.host instead of --brokers. ` +
         `To replace ${endpoint.host}, advertise its name, or first run "ottla broker unregister --host ${endpoint.host}"`,
     )
   }

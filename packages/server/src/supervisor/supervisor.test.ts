@@ -7,11 +7,12 @@ import { MemoryStore } from '@ottla/metadata/memory'
 import { FakeChildren, READY } from '../testing/fake-children.ts'
 import { Supervisor } from './supervisor.ts'
 
-async function startTwo(disk = new MemoryDisk()) {
+async function startTwo(disk = new MemoryDisk(), settings = {}) {
   const [time, children, stopping] = [new FakeTime(), new FakeChildren(), new AbortController()]
   const starting = Supervisor.start({
     brokers: 2,
     dataDirectory: '/data',
+    settings,
     log: { level: 'info', format: 'json' },
     serviceNames: [],
     children,
@@ -110,6 +111,28 @@ test('starts brokers concurrently, but waits for the first broker when formattin
   disk.makeDirectory('/data/broker-1')
   disk.replaceFile('/data/broker-1/meta.properties', Buffer.from('node.id=1'))
   assert.equal(await started(disk), 2)
+})
+
+test('with --brokers and an external store, a new broker starts only when the first has checked its id', async () => {
+  const disk = new MemoryDisk()
+  const checked = async (ids: object = { 'node.id': '5' }) => {
+    const { children, stopping, starting } = await startTwo(disk, { 'metadata.store': 'etcd://e:2379/o', ...ids })
+    const started = children.all.map(({ received: [first] }) => first?.type === 'start' && first.options.newNodeIds)
+    stopping.abort()
+    for (const child of children.all) child.ends('exit code 0')
+    await assert.rejects(starting)
+    return started
+  }
+  const format = (id: number) => {
+    disk.makeDirectory(`/data/broker-${id}`)
+    disk.replaceFile(`/data/broker-${id}/meta.properties`, Buffer.from('version=1'))
+  }
+  assert.deepEqual(await checked(), [[5, 6], false])
+  assert.deepEqual(await checked({}), [[], false])
+  format(1)
+  assert.deepEqual(await checked(), [[6], false])
+  format(2)
+  assert.deepEqual(await checked(), [[], undefined])
 })
 
 /** Starts a host with the brokers 1, 1001 and 2001. The second is retiring, and the third is new. */

@@ -13,6 +13,7 @@ import {
   isFormatted,
   type LocalClusterOptions,
   lockSharedDirectory,
+  newNodeIdsOf,
   openSharedStore,
   optionsOfBroker,
   optionsWithExternalStore,
@@ -140,13 +141,15 @@ export class Supervisor implements AsyncDisposable {
 }
 
 function membersOfCluster({ brokers, ...options }: LocalClusterOptions): Member[] {
-  const [isExternal, waitsForFirst] = [hasExternalStore(options), !isFormatted(options)]
+  const [isExternal, isNewCluster] = [hasExternalStore(options), !isFormatted(options)]
+  const newIds = isExternal ? newNodeIdsOf({ ...options, brokers }) : new Map<number, number>()
   return Array.from({ length: brokers }, (_, index) => {
     const id = index + 1
     const own = isExternal
       ? optionsWithExternalStore(options, id)
       : optionsOfBroker(withFastLeaderRebalance(options), id)
-    return { name: `broker-${id}`, options: own, waitsForFirst }
+    const checks = isExternal && id === 1 && { newNodeIds: [...newIds.values()] }
+    return { name: `broker-${id}`, options: { ...own, ...checks }, waitsForFirst: isNewCluster || newIds.has(id) }
   })
 }
 

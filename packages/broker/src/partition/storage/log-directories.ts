@@ -425,7 +425,12 @@ export function rejectSingleBrokerData(disk: Disk, path: string): void {
 
 /** Whether this is the shared data directory of a formatted multi-broker cluster. */
 export function isMultiBrokerDirectory(disk: Pick<Disk, 'exists'>, path: string): boolean {
-  return disk.exists(`${directoryOfBroker(path, 1)}/${META_PROPERTIES_NAME}`)
+  return hasBrokerData(disk, path, 1)
+}
+
+/** Whether this broker has formatted its directory within the shared data directory. */
+export function hasBrokerData(disk: Pick<Disk, 'exists'>, shared: string, id: number): boolean {
+  return disk.exists(`${directoryOfBroker(shared, id)}/${META_PROPERTIES_NAME}`)
 }
 
 function generationIn(disk: Disk, directory: string): number {
