@@ -60,6 +60,10 @@ test(
   },
 )
 
+test('brokers.per.host is refused, because it would give two brokers of a pod one id', HELM, async () => {
+  await assert.rejects(render({ settings: { 'brokers.per.host': 2 } }), /set brokersPerPod/)
+})
+
 test('without zones, a pod with several brokers is a rack, unless the settings name one', HELM, async () => {
   const racks = async (values: object) => {
     const settings = settingsOf(await render(values, { files: [THREE_BROKERS] }))

@@ -59,6 +59,9 @@
     {{- fail "Each entry of external.brokers needs its own host or port. Each further broker of a pod adds 10 to the port" }}
   {{- end }}
 {{- end }}
+{{- if hasKey ($v.settings | default dict) "brokers.per.host" }}
+  {{- fail "Cannot use settings.brokers.per.host: set brokersPerPod, which also opens the ports of each broker" }}
+{{- end }}
 {{- $owned := include "ottla.ownedSettings" (list . (first $slots)) | fromYaml }}
 {{- range $setting, $_ := $v.settings }}
   {{- if or (hasKey $owned $setting) (has $setting (list "node.id" "broker.id" "advertised.listeners" "log.dir" "metadata.store")) }}
