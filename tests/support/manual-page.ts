@@ -98,8 +98,8 @@ export class ManualPage implements Disposable {
   async runUntilShown(part: string): Promise<string> {
     const block = this.#next('sh', part)
     const shown = this.#outputOf(block)
-    assert.ok(shown !== undefined, `${block.place} has no text block below it`)
-    return await this.#poll(shown, async () => (await this.#execute(this.#withRealValues(block))).output)
+    assert.ok(shown?.code.trim(), `${block.place} has no text block with output below it`)
+    return await this.#poll(shown!, async () => (await this.#execute(this.#withRealValues(block))).output)
   }
 
   /** Waits until `read` returns what a `text` block shows, such as a line of a broker's log, and returns that. */

@@ -166,8 +166,11 @@ class Tally {
   failure(cause: unknown): unknown {
     if (this.#sent === 0) return cause
     const reason = errorMessageOf(cause)
-    const text = `${reason}\nAt least ${countText(this.stored)} of ${countText(this.#sent)} records were stored`
-    return new CommandError(text, { cause })
+    const outcome =
+      this.stored === 0
+        ? 'No record was acknowledged'
+        : `At least ${countText(this.stored)} of ${countText(this.#sent)} records were stored`
+    return new CommandError(`${reason}\n${outcome}`, { cause })
   }
 }
 

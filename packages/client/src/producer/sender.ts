@@ -451,7 +451,7 @@ export class Sender {
 
 /** Builds an error that includes the partition, the batch size, the broker's reason, and a remedy. */
 function produceError({ queue, batch }: SentBatch, error: ErrorName, reason: string | null): ProtocolError {
-  const size = `${batch.recordCount} records in ${batch.bytes().length} bytes`
+  const size = `${batch.recordCount} ${batch.recordCount === 1 ? 'record' : 'records'} in ${batch.bytes().length} bytes`
   const advice = ADVICE[error] === undefined ? '' : `; ${ADVICE[error]}`
   const because = reason === null || reason === '' ? '' : ` (${reason})`
   const Failure = isBeforeAppend(error) && !batch.mayBeStored ? RejectedBatchError : ProtocolError
