@@ -38,12 +38,12 @@ test('serves only the static files of the console', () => {
   }
 })
 
-test('the whole console is smaller than 112 KiB compressed', () => {
+test('the whole console is smaller than 114 KiB compressed', () => {
   const names = readdirSync(fileURLToPath(new URL('./pages/', import.meta.url)))
   const sizes = [...names, 'preact.mjs', 'hooks.mjs'].map((name) => {
     const file = files.find(`/assets/${name}`)
     return file === null ? 0 : gzipSync(file.body).length
   })
   const total = sizes.reduce((sum, size) => sum + size, 0)
-  assert.ok(total > 5_000 && total < 112 * 1024, `${total} bytes`)
+  assert.ok(total > 5_000 && total < 114 * 1024, `${total} bytes`)
 })

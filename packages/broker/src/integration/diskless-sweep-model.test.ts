@@ -137,7 +137,8 @@ class PartitionModel {
   partition(id: number) {
     const { log, state } = this.replica(id)
     const local = { isUsable: true, logStartOffset: Math.min(this.#mergedEnd, log.length) }
-    return { isLeader: state.leader === id, leaderEpoch: state.leaderEpoch, logEndOffset: log.length, log: local }
+    const { leader, leaderEpoch } = state
+    return { isLeader: leader === id, leaderEpoch, logEndOffset: log.length, log: local, recovery: { isActive: false } }
   }
 
   async listOffsets(id: number, { replicaId, topics }: RequestInputOf<typeof ListOffsets>) {
