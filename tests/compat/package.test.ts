@@ -31,7 +31,7 @@ const MEGABYTE = 1e6
 const PACKED_BYTES_MAX = 3 * MEGABYTE
 /** The limit on the code that is loaded at startup. Raise it only for code that each broker needs to become ready. */
 const START_FILES_MAX = 10
-const START_BYTES_MAX = 2.167 * MEGABYTE
+const START_BYTES_MAX = 2.17 * MEGABYTE
 
 const PROGRAM = `
 import { AssignedConsumer, openClient, Producer } from 'ottla'

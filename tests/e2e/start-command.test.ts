@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -157,16 +157,6 @@ test('--version prints the version, and an unknown option is rejected with a sug
     [['no.properties'], `ottla: Cannot read "${resolve('no.properties')}": ENOENT: no such file or directory\n`],
   ] as const
   for (const [args, err] of rows) assert.deepEqual(await ended(...args), { code: 2, out: '', err })
-})
-
-test('--brokers auto is refused on a new host of a cluster, before anything is written', async () => {
-  const data = mkdtempSync(join(tmpdir(), 'ottla-'))
-  const settings = ['--set', 'node.id=2', '--set', 'metadata.store=etcd://127.0.0.1:1/ottla']
-  const { code, err } = await ended('--data', data, '--listen', '127.0.0.1:0', ...settings, '--brokers', 'auto')
-  assert.equal(code, 2)
-  assert.match(err, /Cannot use --brokers auto .* Remove --brokers, and set brokers\.per\.host=\d+/)
-  assert.deepEqual(readdirSync(data), [])
-  rmSync(data, { recursive: true })
 })
 
 test('a startup error includes a suggested fix and the absolute path of the data directory', {

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryDisk } from '@ottla/base/disk'
-import { brokersOfHost, checkOnePerCore } from './host-options.ts'
+import { brokersOfHost } from './host-options.ts'
 import { configFor, type StartOptions } from './start-options.ts'
 
 const HOST = ['node.id=2', 'metadata.store=etcd://e:2379/o', 'log.dirs=/d', 'listeners=PLAINTEXT://h:9093']
@@ -75,15 +74,4 @@ for (const [lines, reason] of [
 test('several brokers on a host are refused without node.id', () => {
   const settings = { 'metadata.store': 'etcd://e:2379/o', 'brokers.per.host': '2' }
   assert.throws(() => brokersOfHost({ settings }, { exists: () => false }), /set node\.id/)
-})
-
-test('--brokers auto is refused only where brokers.per.host can replace it', () => {
-  const disk = new MemoryDisk()
-  const check = (lines: string[]) =>
-    checkOnePerCore({ files: [{ name: 'f', text: lines.join('\n') }], dataDirectory: '/d', ports: { disk } }, 16)
-  assert.throws(() => check(HOST), /ids from 2 upwards.* Remove --brokers, and set brokers\.per\.host=16 or fewer/)
-  for (const lines of [HOST.slice(1), HOST.slice(0, 1), ['node.id=2000', ...HOST.slice(1)]]) check(lines)
-  disk.makeDirectory('/d/broker-1')
-  disk.replaceFile('/d/broker-1/meta.properties', Buffer.from('version=1'))
-  check(HOST)
 })

@@ -14,7 +14,7 @@
 import type { Disk } from '@ottla/base/disk'
 import { BROKERS_PER_HOST_MAX, type BrokerConfig, ConfigError, HOST_ID_STEP, parseMetadataStore } from '@ottla/config'
 import { META_PROPERTIES_NAME } from '@ottla/storage'
-import { isFormatted, movedListeners, movedPort } from './cluster-options.ts'
+import { movedListeners, movedPort } from './cluster-options.ts'
 import { bracketed, configFor, type StartOptions } from './start-options.ts'
 
 const SETTING = 'brokers.per.host'
@@ -55,19 +55,6 @@ export function brokersOfHost(options: StartOptions, disk: Pick<Disk, 'exists'>)
     const own = optionsOfSlot(options, config, { slot, isRetiring })
     return { id: idOf(config, slot), options: own, isNew: !hasData(slot), isRetiring }
   })
-}
-
-/**
- * Throws ConfigError if `--brokers auto` is about to set up a host of a cluster. It would take the ids after `node.id`, which the next hosts
- * need. A directory that already has such brokers keeps starting.
- */
-export function checkOnePerCore(options: StartOptions, cores: number): void {
-  const { config } = configFor(options)
-  if (problemOf(config) !== null || isFormatted(options)) return
-  throw new ConfigError([
-    `Cannot use --brokers auto on a host of a cluster: its brokers would take the ids from ${config.nodeId} upwards, which other hosts need. ` +
-      `Remove --brokers, and set ${SETTING}=${Math.min(cores, BROKERS_PER_HOST_MAX)} or fewer`,
-  ])
 }
 
 function problemOf(config: BrokerConfig): string | null {

@@ -146,7 +146,6 @@ async function startBrokers(options: StartOptions, context: StartContext): Promi
     const given = storeThread === null ? options : await withStoreThread(options, storeThread)
     return await Broker.start({ ...given, ...duringStartup(context) })
   }
-  if (values.brokers === 'auto') (await import('@ottla/broker/host-options')).checkOnePerCore(options, availableCores())
   const brokers = requestedBrokers(values.brokers, options)
   const held = brokersFor(brokers, options, new NodeDisk())
   if (held > brokers) {
