@@ -104,6 +104,13 @@ const PLACES: [rule: string, Disks, placed: string, paths: string[], strays?: st
     ['another topic id'],
   ],
   [
+    "another topic's directory that an operator has moved is no loss",
+    { copies: { [A]: 'other' }, remembering: ['/b'] },
+    '/a',
+    [A, STRAY_A],
+    ['another topic id'],
+  ],
+  [
     'the topic id outweighs a newer directory of another topic',
     { ...both('other', 'own'), newer: '/a' },
     '/b',
@@ -686,4 +693,15 @@ test('only a disk error is tolerated while strays are renamed', async () => {
   const { parts, directories, paths } = await started(IN_A)
   await assert.rejects(parts.finished(directories.renameStrays(() => assert.fail('No image'))), /No image/)
   assert.deepEqual(paths(), [A])
+})
+
+test('a stray directory that an operator has moved does not make a later topic of its name seem lost', async () => {
+  const { parts, directories, place } = await started({ copies: { [A]: 'other' }, remembering: ['/b'] })
+  await parts.finished(directories.renameStrays(() => false))
+  assert.equal(await place(), '/a')
+})
+
+test("another topic's directory that has not moved does not explain a loss", async () => {
+  const { place, remembered } = await started({ copies: { [A]: 'other' }, remembering: ['/a', '/b'] })
+  assert.deepEqual([await place(), remembered()], ['ENOENT', ['/b']])
 })

@@ -278,7 +278,8 @@ export class PartitionDirectories {
     for (const holder of holders) {
       if (holder === own || superseded?.includes(holder)) continue
       const isOther = owners.get(holder) !== topicId && owners.get(holder) !== null
-      await unlessRejected(forget(holder, partition))
+      const origins = isOther && own === undefined ? this.#originsOf(holder, partition) : []
+      for (const one of [...origins, holder]) await unlessRejected(forget(one, partition))
       this.#renameStray(holder, name, isOther ? 'other' : 'older')
       await holder.syncNames()
     }
@@ -300,6 +301,17 @@ export class PartitionDirectories {
     await forget(least, partition)
     least.markEarly(name)
     return least
+  }
+
+  /**
+   * Returns the log directories from which an operator has moved a stray directory: they have its checkpoints, and its holder has none.
+   * Those checkpoints would make a new topic of the same name seem to have lost its files.
+   */
+  #originsOf(holder: LogDirectory, partition: PartitionName): LogDirectory[] {
+    if (knows(holder, partition)) return []
+    return this.#options.directories.filter(
+      (one) => !this.#holds(one, directoryName(partition)) && knows(one, partition),
+    )
   }
 
   #choose(name: string): LogDirectory {
@@ -419,7 +431,9 @@ export class PartitionDirectories {
   async renameStrays(isTopic: (id: string) => boolean): Promise<void> {
     const forgetting = Array.from(this.#unclaimed, ([name, holders]) => {
       const [, topicName, index] = PARTITION_DIRECTORY.exec(name)!
-      return holders.map((one) => unlessRejected(forget(one, { topicName: topicName!, index: Number(index) })))
+      const partition = { topicName: topicName!, index: Number(index) }
+      const origins = holders.flatMap((one) => this.#originsOf(one, partition))
+      return [...origins, ...holders].map((one) => unlessRejected(forget(one, partition)))
     })
     await Promise.all(forgetting.flat())
     const holders = new Set([...this.#unclaimed.values()].flat())
