@@ -44,9 +44,11 @@ const TOPIC_PARTITION: TopicPartition = { topic: 'last-replica', partition: 0 }
 const CALM_MS_MIN = 3_000
 const POLL_MS = 100
 const TIMEOUT_MS = 10_000
+/** With one broker left, the shared client's request for the new leader waits behind other loads' requests, which time out one by one. */
+const DELIVERY_TIMEOUT_MS = 30_000
 /** The delay between two broker restarts. It is shorter than the session timeout, which is how long an election waits for a replica. */
 const START_PAUSE_MS_MAX = 1_000
-const TIMEOUTS = { deliveryTimeoutMs: TIMEOUT_MS, requestTimeoutMs: 2_000 }
+const TIMEOUTS = { deliveryTimeoutMs: DELIVERY_TIMEOUT_MS, requestTimeoutMs: 2_000 }
 
 export class LastReplica implements Workload {
   readonly #options: LastReplicaOptions
