@@ -1,6 +1,6 @@
 /** Resolves the names that a user gives to clusters. `--bootstrap @prod` uses the brokers listed for `prod` in the clusters file. */
 
-import { decodeText, errorMessageOf } from '@ottla/base'
+import { decodeText, errorMessageOf, isObject } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
 import { UsageError } from './arguments.ts'
 
@@ -40,7 +40,7 @@ function parsed(bytes: Buffer): Readonly<Record<string, unknown>> {
   try {
     if (bytes.length > FILE_BYTES_MAX) throw new Error(`it is larger than ${FILE_BYTES_MAX} bytes`)
     const value: unknown = JSON.parse(decodeText(bytes).text)
-    if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Record<string, unknown>
+    if (isObject(value)) return value
     throw new Error('it is not a JSON object')
   } catch (error) {
     throw new UsageError(`Cannot read the clusters file: ${errorMessageOf(error)}`)

@@ -3,6 +3,7 @@
  * that were always errors. A client emits a process warning, as a streams application does, once for each entry point and name.
  */
 import { deprecate } from 'node:util'
+import { isObject } from '@ottla/base'
 import { guessFor, INTERNAL, OPTION_NAMES } from './option-names.ts'
 
 /** The client that reports. Null for an entry point without one. */
@@ -47,9 +48,9 @@ export function warnOfUnknown(
   of: string,
   { options, known }: { options: unknown; known: Names },
 ): void {
-  if (typeof options !== 'object' || options === null || Array.isArray(options)) return
+  if (!isObject(options)) return
   for (const name of Object.keys(options)) {
-    const value = (options as Names)[name]
+    const value = options[name]
     const nested = NESTED.get(name)
     if (!Object.hasOwn(known, name)) {
       if (value !== undefined) warnOfOption(client, { of, name, advice: () => adviceFor(name, known) })

@@ -3,6 +3,7 @@
  * Errors include the line number.
  */
 import { isUtf8 } from 'node:buffer'
+import { isObject } from '@ottla/base'
 import { parseIsoTime } from '@ottla/base/time'
 import type { ProducerRecord } from '@ottla/client/producer'
 
@@ -204,8 +205,4 @@ function timestampOf(value: unknown, lineNumber: number): number | null {
   const timeMs = typeof value === 'string' ? parseIsoTime(value) : value
   if (typeof timeMs === 'number' && Number.isSafeInteger(timeMs)) return timeMs
   throw new InputError(lineNumber, 'timestamp is not an integer number of milliseconds or an ISO 8601 time')
-}
-
-function isObject(value: unknown): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

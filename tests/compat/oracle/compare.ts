@@ -1,4 +1,5 @@
 /** Compares the responses of two brokers and reports the differences. List elements are matched by name if they have one. */
+import { isObject } from '@ottla/base'
 
 export interface Difference {
   /** The location of the difference, such as `step 3: topics[@a].errorCode`. */
@@ -55,10 +56,6 @@ function byName(list: readonly unknown[], name: string): Map<unknown, unknown> {
 function isNamedBy(list: readonly unknown[], name: string): boolean {
   const names = list.map((value) => (isObject(value) ? value[name] : undefined))
   return !names.includes(undefined) && !names.includes(null) && new Set(names).size === list.length
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return value !== null && typeof value === 'object' && !Array.isArray(value)
 }
 
 function at(value: Readonly<Record<string, unknown>>, name: string): unknown {

@@ -2,7 +2,7 @@
  * A client for the REST API shared by the schema registries of Confluent, Karapace, Redpanda and Apicurio. Each request is sent to one
  * address after another until one responds, and is not retried.
  */
-import { checkNodeVersion, errorMessageOf } from '@ottla/base'
+import { checkNodeVersion, errorMessageOf, isObject } from '@ottla/base'
 import { type HttpClient, type HttpReply, httpRequest } from '@ottla/base/http'
 import { systemTimers, type Timers } from '@ottla/base/time'
 import type { ClientTls } from '@ottla/base/tls'
@@ -161,8 +161,4 @@ function jsonOf(body: string): unknown {
   } catch {
     return null
   }
-}
-
-function isObject(value: unknown): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -1,4 +1,5 @@
 /** Encodes a metadata document as versioned JSON, and reads its fields with their types checked. */
+import { isObject } from '@ottla/base'
 
 export const SCHEMA_VERSION = 1
 
@@ -35,8 +36,8 @@ export function textMap(value: unknown): ReadonlyMap<string, string> {
 }
 
 export function objectOf(value: unknown): Fields {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw malformed('an object', value)
-  return value as Fields
+  if (!isObject(value)) throw malformed('an object', value)
+  return value
 }
 
 export function arrayOf(value: unknown): readonly unknown[] {

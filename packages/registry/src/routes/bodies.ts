@@ -2,12 +2,14 @@
  * Validates the JSON bodies of requests. Unknown fields are ignored, because newer clients send them, but a field that has a meaning in
  * Confluent's registry is either honored or refused. A null field is treated as omitted, except in a config.
  */
+
+import { isObject } from '@ottla/base'
 import { RegistryError, type RegistryErrorKind } from '../errors.ts'
 import { LATEST, REFERENCES_MAX } from '../rules/references.ts'
 import { COMPATIBILITY_LEVELS, type ConfigUpdate, MODES } from '../rules/settings.ts'
 import type { SchemaRequest } from '../rules/submission.ts'
 import { type Config, INT32_MAX } from '../store/records.ts'
-import { isObject, type Metadata, type Reference, RULE_PHASES, type RuleSet } from '../store/schema-content.ts'
+import { type Metadata, type Reference, RULE_PHASES, type RuleSet } from '../store/schema-content.ts'
 
 export type Body = Readonly<Record<string, unknown>>
 

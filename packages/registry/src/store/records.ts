@@ -14,12 +14,11 @@
  *
  * Validity: records of other types are skipped. Redpanda adds `seq` to its keys, and a record with a value is valid only at that offset.
  */
-import { unreachable } from '@ottla/base'
+import { isObject, unreachable } from '@ottla/base'
 import { DEFAULT_CONTEXT, qualify } from '../subject-names.ts'
 import {
   guidOf,
   guidOfDigest,
-  isObject,
   type Metadata,
   type Reference,
   type RuleSet,

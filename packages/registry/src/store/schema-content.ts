@@ -1,5 +1,6 @@
 /** Defines the content that a schema id identifies, and computes its GUID. */
 import { createHash } from 'node:crypto'
+import { isObject } from '@ottla/base'
 
 export interface Reference {
   readonly name: string
@@ -99,10 +100,6 @@ export function isSameReferences(one: readonly Reference[], other: readonly Refe
 
 export function sortedByName(references: readonly Reference[]): Reference[] {
   return references.toSorted((a, b) => (a.name < b.name ? -1 : 1))
-}
-
-export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 /** Each declaration is prefixed with the block that contains it. Messages are numbered, because records refer to them by position. */

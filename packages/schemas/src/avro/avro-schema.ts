@@ -1,4 +1,6 @@
 /** Parses Avro schemas. Names, namespaces and logical types are resolved once, so that the reader and the writer see a graph of types. */
+
+import { isObject } from '@ottla/base'
 import { FormatError } from '../byte-reader.ts'
 import { connectType, VARIABLE_DECIMAL } from '../connect-types.ts'
 import type { StoredTime, Temporal } from '../value-maker.ts'
@@ -116,7 +118,7 @@ class Parser {
   typeOf(schema: unknown, namespace: string): AvroType {
     if (typeof schema === 'string') return primitive(schema, {}) ?? this.#use(schema, namespace)
     if (Array.isArray(schema)) return unionOf(schema.map((branch) => this.typeOf(branch, namespace)))
-    if (!isJson(schema)) throw new FormatError('the schema contains an invalid type')
+    if (!isObject(schema)) throw new FormatError('the schema contains an invalid type')
     switch (schema['type']) {
       case 'record':
       case 'error':
@@ -191,7 +193,7 @@ class Parser {
         default: typeof value === 'string' ? value : null,
       }
     }
-    const fields = listOf(schema['fields'], 'fields').filter(isJson)
+    const fields = listOf(schema['fields'], 'fields').filter(isObject)
     return { kind: 'record', fields: fields.map((field) => this.#field(field, namespace)) }
   }
 
@@ -269,10 +271,6 @@ function logicalOf(kind: string, schema: Json): Logical | null {
   if (name === undefined || kind !== form) return null
   const of = name === 'timestamp' ? 'instant' : name === 'time' ? 'clock' : 'local'
   return { as: 'time', time: { of, digits: DIGITS[unit!]! } }
-}
-
-function isJson(value: unknown): value is Json {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 function listOf(value: unknown, what: string): readonly unknown[] {

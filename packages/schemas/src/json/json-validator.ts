@@ -6,7 +6,7 @@
  * ajv is not used: it gives wrong results for `unevaluatedProperties`, `unevaluatedItems` and `$dynamicRef`, and for fields that are named
  * like members of `Object`. The other validators on npm match patterns by backtracking.
  */
-import { getOrInsert } from '@ottla/base'
+import { getOrInsert, isObject as isFields } from '@ottla/base'
 import { quoted, shortened, WorkBudget } from '../bounded-work.ts'
 import { FormatError } from '../byte-reader.ts'
 import { type Draft, formOf, isSchema } from '../json-definition/keywords.ts'
@@ -25,7 +25,7 @@ import { arrayChecks, objectChecks, withUnevaluated } from './container-checks.t
 import { type LinearPattern, linearPattern } from './linear-pattern.ts'
 import { metaSchemas } from './meta-schemas.ts'
 import { constantChecks, numberChecks, stringChecks, typeCheck } from './scalar-checks.ts'
-import { allOf, type Check, isFields, type Keywords, unwrap } from './validation.ts'
+import { allOf, type Check, type Keywords, unwrap } from './validation.ts'
 
 const ACCEPT: Check = () => null
 const REJECT: Check = () => ({ reason: 'is not allowed by the schema' })

@@ -1,7 +1,9 @@
 /** The validation keywords that have no subschemas: types, constants, and the limits of numbers and strings. */
+
+import { isObject } from '@ottla/base'
 import { decimalOf, isMultiple } from '../json-definition/decimal.ts'
 import { type JsonValue, printJson } from '../json-tree.ts'
-import { allOf, assertion, type Check, canonicalJson, isFields, type Keywords, sizeChecks } from './validation.ts'
+import { allOf, assertion, type Check, canonicalJson, type Keywords, sizeChecks } from './validation.ts'
 
 /** Above this quotient, every double is an integer that says nothing about the remainder. */
 const QUOTIENT_MAX = 1e21
@@ -14,7 +16,7 @@ const TYPES: Readonly<Record<string, (value: unknown) => boolean>> = {
   number: (value) => typeof value === 'number',
   string: (value) => typeof value === 'string',
   array: Array.isArray,
-  object: isFields,
+  object: isObject,
 }
 
 /** OpenAPI's `nullable` is in no draft, but the registry's compatibility check applies it. */

@@ -1,4 +1,6 @@
 /** The types that the rules of JSON Schema validation share. A subschema is compiled once into a function. */
+
+import { isObject } from '@ottla/base'
 import type { Draft } from '../json-definition/keywords.ts'
 import type { JsonObject, JsonValue } from '../json-tree.ts'
 
@@ -64,14 +66,10 @@ export function sizeChecks<Value>(
   ])
 }
 
-export function isFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
-}
-
 /** Returns the same text for equal values, regardless of the order of their fields. */
 export function canonicalJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonicalJson)}]`
-  if (!isFields(value)) return JSON.stringify(value)
+  if (!isObject(value)) return JSON.stringify(value)
   const names = Object.keys(value).sort()
   return `{${names.map((name) => `${JSON.stringify(name)}:${canonicalJson(value[name])}`)}}`
 }

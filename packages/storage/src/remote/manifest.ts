@@ -22,7 +22,7 @@
  *   has been fenced, and stops writing.
  * - Records below `startOffset` are deleted, even if a page still lists their segments.
  */
-import { assert } from '@ottla/base'
+import { assert, isObject } from '@ottla/base'
 import { crc32c } from '@ottla/protocol/records'
 import { type RemoteSegment, segmentsFrom } from './remote-segments.ts'
 
@@ -161,7 +161,7 @@ function fieldsOf(segment: RemoteSegment): readonly unknown[] {
 export async function parseManifest(bytes: Buffer, key: string, turn: Turn): Promise<ManifestRoot> {
   const lines = new Lines(bytes, key)
   const head = lines.next()
-  const isKnown = isRecord(head) && [PLAIN_VERSION, VERSION].includes(head['version'] as number)
+  const isKnown = isObject(head) && [PLAIN_VERSION, VERSION].includes(head['version'] as number)
   if (!isKnown) throw new ManifestError(`Cannot read "${key}": it is not a manifest that this version supports`)
   lines.verifyChecksum(head)
   const { write, leaderEpoch, startOffset = 0, chapters: pageCount = 0, segments: count } = head
@@ -188,7 +188,7 @@ export async function parseManifest(bytes: Buffer, key: string, turn: Turn): Pro
 export async function parsePage(bytes: Buffer, key: string, turn: Turn): Promise<readonly RemoteSegment[]> {
   const lines = new Lines(bytes, key)
   const head = lines.next()
-  if (!isRecord(head) || head['version'] !== PAGE_VERSION || !isWhole(head['segments'])) {
+  if (!isObject(head) || head['version'] !== PAGE_VERSION || !isWhole(head['segments'])) {
     throw new ManifestError(`Cannot read "${key}": it is not a manifest page that this version supports`)
   }
   lines.verifyChecksum(head)
@@ -283,8 +283,4 @@ function areNumbers(value: unknown, length: number): value is readonly number[] 
 
 function isWhole(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
-}
-
-function isRecord(value: unknown): value is { readonly [name: string]: unknown } {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -1,5 +1,5 @@
 /** The type of an API route, and the context of its handler. */
-import type { Semaphore } from '@ottla/base'
+import { isObject, type Semaphore } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import type { ClusterMemory } from '@ottla/insight/cluster'
 import { type BeginChanges, type Caller, HttpError, type ServiceContext } from '@ottla/service'
@@ -57,9 +57,8 @@ export interface Route {
 
 /** Returns the body as an object. Throws HttpError if it is not an object. */
 export function objectOf(body: unknown): Readonly<Record<string, unknown>> {
-  if (typeof body !== 'object' || body === null || Array.isArray(body))
-    throw new HttpError(400, 'The body must be a JSON object')
-  return body as Readonly<Record<string, unknown>>
+  if (!isObject(body)) throw new HttpError(400, 'The body must be a JSON object')
+  return body
 }
 
 export function textIn(body: Readonly<Record<string, unknown>>, name: string): string {

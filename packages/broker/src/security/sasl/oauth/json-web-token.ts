@@ -6,6 +6,7 @@
  * only asynchronously, whereas each step of a SASL exchange is synchronous.
  */
 import { constants, createPublicKey, type JsonWebKeyInput, type KeyObject, verify } from 'node:crypto'
+import { isObject } from '@ottla/base'
 
 export interface SignedToken {
   readonly algorithm: string
@@ -65,7 +66,7 @@ export function readToken(text: string): SignedToken {
 function object(part: string): Readonly<Record<string, unknown>> {
   try {
     const value: unknown = JSON.parse(Buffer.from(part, 'base64url').toString('utf8'))
-    if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Record<string, unknown>
+    if (isObject(value)) return value
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error
   }

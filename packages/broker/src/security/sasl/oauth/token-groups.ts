@@ -2,6 +2,8 @@
  * Reads a user's groups from the claims of a verified token. A group that is overlooked would lift its DENY ACLs, so a token is rejected
  * unless all of its groups can be read.
  */
+
+import { isObject } from '@ottla/base'
 import { TokenError } from './json-web-token.ts'
 
 /** The maximum number of groups in a token, and the maximum total length of their names. Each connection retains its groups. */
@@ -49,10 +51,6 @@ function valuesAt(claims: Claims, rest: string, path: string): unknown[] {
     if (!isObject(value)) throw notNames(path)
     return valuesAt(value, rest.slice(name.length + 1), path)
   })
-}
-
-function isObject(value: unknown): value is Claims {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 function notNames(path: string): TokenError {
