@@ -1,5 +1,5 @@
 /** Converts stored times to and from ISO 8601 strings, at full precision. */
-import { formatIsoTime, parseIsoTime } from '@ottla/base/time'
+import { DAY_MS, formatIsoTime, parseIsoTime } from '@ottla/base/time'
 import { FormatError } from './byte-reader.ts'
 import type { SecondDigits, StoredTime } from './value-maker.ts'
 
@@ -9,7 +9,7 @@ const MS_PER_SECOND = 1_000
 /** The range of Date, in days before and after the Unix epoch. */
 const CALENDAR_DAYS_MAX = 100_000_000
 const CYCLE_YEARS = 400
-const CYCLE_MS = 146_097 * 86_400_000
+const CYCLE_MS = 146_097 * DAY_MS
 const TEXTS: Readonly<Record<StoredTime['of'], { readonly pattern: RegExp; readonly example: string }>> = {
   instant: {
     pattern: /^((?:[+-]\d\d)?\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z)$/,

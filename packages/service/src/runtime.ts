@@ -4,7 +4,7 @@
  */
 import { getOrInsert, type LimitUse } from '@ottla/base'
 import type { HttpClient, HttpResponse } from '@ottla/base/http'
-import { type Clock, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
+import { type Clock, DAY_MS, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { explainAccess } from '@ottla/client/admin'
 import { AuthenticationError, BrokersUnreachableError } from '@ottla/client/errors'
@@ -74,7 +74,7 @@ const ORIGIN = 'http://service'
 /** After its token has expired, a stream of server-sent events has this time to send its last event. */
 const LAST_EVENT_MS_MAX = 2_000
 /** Timers cannot wait much longer than 24 days, but a token may be valid for longer. */
-const TIMER_MS_MAX = 24 * 60 * 60_000
+const TIMER_MS_MAX = DAY_MS
 const GROUPS_MS_MAX = 2_000
 
 export class ServiceRuntime implements AsyncDisposable {

@@ -1,6 +1,7 @@
 /** Tests replicas of compacted partitions that miss tombstones during an outage that is shorter or longer than the tombstone retention. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DAY_MS } from '@ottla/base/time'
 import { alterPartitionReassignments, createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
@@ -14,7 +15,6 @@ const COMPACTED = {
   'delete.retention.ms': '1000',
 }
 const HOUR_MS = 60 * 60 * 1000
-const DAY_MS = 24 * HOUR_MS
 
 function startsFromScratch(cluster: SimulatedCluster, id: number): boolean {
   return cluster

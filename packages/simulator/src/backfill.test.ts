@@ -1,11 +1,11 @@
 /** Tests records whose timestamps are older than their topic's retention when they arrive. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DAY_MS } from '@ottla/base/time'
 import { alterPartitionReassignments, incrementalAlterConfigs, listTaskFailures } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
-const DAY_MS = 86_400_000
 const RECORDS = 6
 const UNTIERED = { 'remote.storage.enable': 'false' }
 

@@ -4,6 +4,7 @@
  * the same keys and no open transaction.
  */
 import type { Random } from '@ottla/base'
+import { DAY_MS } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { alterPartitionReassignments, createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
@@ -34,7 +35,7 @@ const SETTINGS = {
   'replica.fetch.max.bytes': '100',
 }
 /** The duration of the outage, which exceeds the time for which tombstones are retained for an offline replica. */
-const ABSENCE_MS = 5 * 24 * 60 * 60 * 1000
+const ABSENCE_MS = 5 * DAY_MS
 const COMPACTION_MS = 700
 
 export const COPY_SCENARIO: Scenario = {

@@ -1,6 +1,7 @@
 /** Tests that a wrong clock deletes nothing, and that deletion by age resumes without an operator. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DAY_MS } from '@ottla/base/time'
 import {
   alterGroupOffsets,
   createTopics,
@@ -15,7 +16,6 @@ import { DATA_DIRECTORY } from './machine.ts'
 import { numbers, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 const HOUR_MS = 3_600_000
-const DAY_MS = 24 * HOUR_MS
 const RECORDS = 4
 const UNTIERED = { 'remote.storage.enable': 'false' }
 

@@ -2,6 +2,8 @@
  * Decides what the continuous balancer does in each step, from what the cluster shows. It performs no I/O. Its memory consists of timers,
  * averages and the rest of a plan. A new instance continues from the cluster's state (README.md).
  */
+
+import { DAY_MS } from '@ottla/base/time'
 import type { BalancedPartition, ClusterState } from '../cluster-state.ts'
 import { MOVES_IN_FLIGHT_MAX } from '../execution.ts'
 import { type RunningMove, runningMoveOf, withAdded } from '../moves.ts'
@@ -16,7 +18,6 @@ import { TrafficMean } from './traffic-mean.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
-const DAY_MS = 24 * HOUR_MS
 /** After a longer gap between two observations, a missing broker may have been back in between. */
 const GAP_MS_MAX = 2 * MINUTE_MS
 /** How long the brokers must be the same before anything but healing starts. Brokers that start together then share one plan. */

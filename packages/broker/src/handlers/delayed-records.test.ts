@@ -1,13 +1,13 @@
 /** Tests delayed delivery to share groups, with the header `ottla-deliver-at` and the topic setting `share.delivery.delay.ms`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DAY_MS } from '@ottla/base/time'
 import type { TestBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { LEADER } from '../testing/partition-fixture.ts'
 import { ACCEPT, deliveredOf, RELEASE, ShareFixture, TOPIC } from '../testing/share-fixture.ts'
 
 const GROUP = { 'share.auto.offset.reset': 'earliest' }
 const ID = { groupId: 'g', topicId: TOPIC, partition: 0 }
-const DAY_MS = 86_400_000
 
 /** Builds a batch with one record per delivery time. A null time produces a record without the header. */
 function batchOf(times: readonly (number | string | null)[], fields: TestBatch = {}): TestBatch {

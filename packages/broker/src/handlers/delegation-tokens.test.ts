@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { DAY_MS } from '@ottla/base/time'
 import { emptyImage, type TokenImage } from '@ottla/metadata'
 import { encodeResponse, errorName, type RequestInputOf } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
@@ -16,7 +17,6 @@ import { BrokerFixture, brokerConfig, NOW_MS, type Settings } from '../testing/b
 import type { RawClient } from '../testing/raw-client.ts'
 import { describeDelegationToken } from './41-describe-delegation-token.ts'
 
-const DAY_MS = 86_400_000
 const ACLS = {
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'super.users': 'User:root',

@@ -17,7 +17,7 @@ import {
   ObjectStoreError,
   type PutOptions,
 } from '@ottla/base/objects'
-import { deletionMs, type Timer } from '@ottla/base/time'
+import { DAY_MS, deletionMs, type Timer } from '@ottla/base/time'
 import { type MetadataImage, STORE_RETRY_BACKOFF_MS, type Uuid } from '@ottla/metadata'
 import { type OpenSegments, objectPrefix, RemoteLogError } from '@ottla/storage'
 import { type HedgedRequestsOptions, probeAtStartup, TimedStore } from '@ottla/storage/remote'
@@ -52,7 +52,7 @@ const RECOVERY_RETRY_MS = 3000
 /** The interval between the controller's scans for deleted topics. */
 const SWEEP_INTERVAL_MS = 600_000
 /** Incomplete multipart uploads are removed after this time, which is longer than any upload takes. */
-const UPLOAD_MS_MAX = 24 * 3_600_000
+const UPLOAD_MS_MAX = DAY_MS
 const RENEWAL_WARNING_INTERVAL_MS = 600_000
 
 interface Work {

@@ -5,7 +5,7 @@
  * random token, which is also the key of the job's result. Concurrent calls of a process share one transaction.
  */
 import { type Deferred, deferred } from '@ottla/base'
-import { pause } from '@ottla/base/time'
+import { DAY_MS, pause } from '@ottla/base/time'
 import { withinLimits } from '../abort.ts'
 import { blameOf } from '../blame.ts'
 import { DeliveryTimeoutError, DisposedError, OverloadError } from '../errors.ts'
@@ -50,7 +50,7 @@ const BYTES_MAX = 4 * 1024 * 1024
 const WAITING_MAX = 100_000
 /** How long `kafka.close` waits for pending calls, as it does for a producer's records. */
 const CLOSE_MS_MAX = 10_000
-const RETENTION_MS_MIN = 24 * 3_600_000
+const RETENTION_MS_MIN = DAY_MS
 
 export class JobIds {
   readonly #connection: QueueConnection

@@ -2,6 +2,8 @@
  * Sets up a queue's resources: a topic and a share group named after it, and a dead-letter topic. Creates any missing resources, and
  * preserves every setting that an operator has configured.
  */
+
+import { DAY_MS } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions } from '../admin/call.ts'
@@ -53,7 +55,7 @@ const NEW_TOPIC_MS_MAX = 2_000
  * The retention is longer than Kafka's default of a week, because retention also removes unfinished jobs, and a job may well be delayed by
  * a week.
  */
-const RETENTION_MS = 30 * 24 * 3_600_000
+const RETENTION_MS = 30 * DAY_MS
 
 /** Creates and configures the queue's topics and share group. Idempotent. Rejects with ProtocolError, for example if an ACL is missing. */
 export async function setUpQueue(

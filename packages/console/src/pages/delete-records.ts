@@ -7,10 +7,8 @@ import { isoTime, LAST_INPUT_TIME, nowMs, timeOfInput } from './browser.ts'
 import { ChangeDialog } from './change-dialog.ts'
 import { apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
-import { ottlaCommand } from './format.ts'
+import { DAY_MS, ottlaCommand } from './format.ts'
 import { Failure, Field, inputOf } from './parts.ts'
-
-const DAY_MS = 86_400_000
 
 interface DeleteRecordsDialogProps {
   readonly topic: string

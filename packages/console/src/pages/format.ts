@@ -1,8 +1,10 @@
 /** Formats numbers, sizes and times for display, in the language and the time zone of the page. */
 
+export const DAY_MS = 86_400_000
+
 const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 const SPANS = [
-  ['day', 86_400_000],
+  ['day', DAY_MS],
   ['hour', 3_600_000],
   ['minute', 60_000],
   ['second', 1_000],

@@ -5,11 +5,10 @@ import type { NewTopic } from '../api.ts'
 import { fetchJson } from './api-client.ts'
 import { ChangeDialog } from './change-dialog.ts'
 import { addressOf, useConsole } from './console-context.ts'
-import { ottlaCommand } from './format.ts'
+import { DAY_MS, ottlaCommand } from './format.ts'
 import { Field, inputOf } from './parts.ts'
 import { useRefusal } from './permissions.ts'
 
-const DAY_MS = 86_400_000
 const RETENTION_DAYS = [1, 7, 30, 365] as const
 
 interface Draft {

@@ -2,10 +2,9 @@
  * Converts settings in milliseconds or bytes to and from human-readable forms, so that users can type `2h` or `10 GiB`, and can see that
  * 604800000 means 7 days.
  */
-import type { Format } from './format.ts'
+import { DAY_MS, type Format } from './format.ts'
 
 const SECOND_MS = 1_000
-const DAY_MS = 86_400_000
 const TIMES: Readonly<Record<string, number>> = {
   ...{ ms: 1, s: SECOND_MS, sec: SECOND_MS, min: 60 * SECOND_MS, m: 60 * SECOND_MS },
   ...{ h: 3_600 * SECOND_MS, d: DAY_MS, w: 7 * DAY_MS },

@@ -1,5 +1,5 @@
 /** The `retry` option: which errors are retried, how long the backoff is, and which error ends the retries. */
-import { retry } from '@ottla/base/time'
+import { DAY_MS, retry } from '@ottla/base/time'
 import { numberOr } from '@ottla/client/kafkajs/coercion'
 import type { RetryOptions } from '../../types/index.js'
 import { mappedError } from './error-mapping.ts'
@@ -9,7 +9,7 @@ import type { Ports } from './ports.ts'
 /** Errors with these names indicate a bug, which another attempt would not fix. */
 const BUGS: readonly unknown[] = ['TypeError', 'RangeError', 'SyntaxError', 'ReferenceError']
 /** The limit of `totalBackoffMs`, which timers must be able to wait. */
-const TOTAL_MS_MAX = 7 * 24 * 3_600_000
+const TOTAL_MS_MAX = 7 * DAY_MS
 
 export class RetryPolicy {
   readonly retries: number

@@ -4,7 +4,7 @@
  */
 import { type HttpClient, type HttpResponse, httpRequest } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
-import type { Clock } from '@ottla/base/time'
+import { type Clock, DAY_MS } from '@ottla/base/time'
 import type { ClientTls } from '@ottla/base/tls'
 import type { SignInSettings } from '../access-policy.ts'
 import { HttpError, httpErrorOf, SIGN_IN_REQUIRED } from '../http-error.ts'
@@ -58,7 +58,7 @@ interface Visit extends RequestPorts, Brokers {
 const SESSION_MS_MAX = 12 * 60 * 60_000
 const RENEW_EARLY_MS_MAX = 30_000
 /** After signing out, this cookie makes the provider ask for credentials. Another open tab would otherwise sign the user in again. */
-const SIGNED_OUT = { name: 'signed-out', lifetimeMs: 30 * 24 * 60 * 60_000 }
+const SIGNED_OUT = { name: 'signed-out', lifetimeMs: 30 * DAY_MS }
 /** With this cookie, a page asks for a password. Afterwards the browser sends that with every request, which bypasses the sign-in. */
 const PASSWORD = { name: 'password', value: '1', lifetimeMs: 10 * 60_000 }
 /** The time that a tab has to store the further cookies of a large session. What it leaves behind is then cleared. */

@@ -3,6 +3,7 @@
  * behaves.
  */
 import type { Random } from '@ottla/base'
+import { DAY_MS } from '@ottla/base/time'
 import { DELIVER_AT_HEADER } from '@ottla/broker/testing/internals.ts'
 import { Producer, type ProducerRecord } from '@ottla/client/producer'
 import { nameOf, type TopicPartition } from '../workloads/workload.ts'
@@ -11,7 +12,7 @@ import { EXTRA, JOBS, pause, type QueueContext, SCHEDULED } from './queue-contex
 
 type Behavior = Pick<Job, 'failures' | 'isInvalid' | 'workMs'>
 
-const WEEK_MS = 7 * 24 * 3_600_000
+const WEEK_MS = 7 * DAY_MS
 const NEAR_DELAY_MS_MAX = 8_000
 const SCHEDULE_MS_MAX = 15_000
 const BACKLOG_JOBS_MAX = 50

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DAY_MS } from '@ottla/base/time'
 import { buildEndTransactionBatch, buildMirrorEndBatch, crc32c, emptiedBatch } from '@ottla/protocol/records'
 import { keyedBatch } from '../testing/compaction-fixture.ts'
 import { NOW_MS, type TestBatch, testBatch } from '../testing/log-fixture.ts'
 import { lastOfProducersIn, ProducerStates, storedProducers } from './producer-state.ts'
 
-const DAY_MS = 86_400_000
 /** The position of the producer id in a batch header. */
 const PRODUCER_ID_AT = 43
 

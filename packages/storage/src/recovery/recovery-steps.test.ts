@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SyncQueue } from '@ottla/base/disk'
+import { DAY_MS } from '@ottla/base/time'
 import { buildEndTransactionBatch } from '@ottla/protocol/records'
 import { formatCheckpoint } from '../files/checkpoint-file.ts'
 import { LEADER_EPOCHS_NAME as EPOCHS, LeaderEpochs } from '../files/leader-epochs.ts'
@@ -23,7 +24,6 @@ import {
   writeRecoveryCheckpoint,
 } from './recovery-checkpoint.ts'
 
-const DAY_MS = 86_400_000
 const NOTHING = Buffer.alloc(0)
 
 /** Each batch has one record, and its offset as producer id. */

@@ -1,4 +1,6 @@
 /** Checks output records against the settings of their topics: the broker rejects future timestamps, deletes old ones, and has limits. */
+
+import { DAY_MS } from '@ottla/base/time'
 import { describeConfigs } from '@ottla/client/admin'
 import type { ProducerRecord } from '@ottla/client/producer'
 import type { InstanceContext } from './context.ts'
@@ -7,7 +9,7 @@ import { refusalOf } from './topic-limits.ts'
 /** By default, brokers reject timestamps that are over an hour ahead, which would fail every retry. The margin allows for clock skew. */
 const TIMESTAMP_AHEAD_MS_MAX = 50 * 60_000
 /** Kafka's default, which is assumed if the application may not describe a topic. */
-const DEFAULT_RETENTION_MS = 7 * 86_400_000
+const DEFAULT_RETENTION_MS = 7 * DAY_MS
 
 export class OutputTimes {
   readonly #context: InstanceContext

@@ -1,5 +1,6 @@
 /** Writes the records of one commit: each as a row of the table, whose schema it evolves, or else as a row of the rejected records. */
 import { errorMessageOf, getOrInsert, shortened } from '@ottla/base'
+import { DAY_MS } from '@ottla/base/time'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { bytesText } from '@ottla/schemas/display'
 import { Shape } from '@ottla/sql/columns'
@@ -25,7 +26,6 @@ import {
 } from './table-columns.ts'
 import { Members, Time, type Value } from './values.ts'
 
-const MS_PER_DAY = 86_400_000
 const NO_TIMESTAMP = -1
 const INSTANT = { of: 'instant', digits: 3 } as const
 const HEADER_NAMES = ['key', 'value']
@@ -328,7 +328,7 @@ function timeOf({ timestampMs }: ConsumerRecord): Time | null {
 }
 
 function dayOf({ timestampMs }: ConsumerRecord, time: Time | null): number | null {
-  return time === null ? null : Math.floor(timestampMs / MS_PER_DAY)
+  return time === null ? null : Math.floor(timestampMs / DAY_MS)
 }
 
 function headersOf({ headers }: ConsumerRecord, convert: (bytes: Buffer) => Value): Value {

@@ -90,7 +90,6 @@ export interface Change {
 
 /** The id of the first partition field of a table. */
 export const DAY_FIELD_ID = 1000
-export const DAY_MS = 86_400_000
 
 /** Like `JSON.parse`, but an integer beyond 2^53 becomes a bigint. */
 export function parseJson(text: string): unknown {

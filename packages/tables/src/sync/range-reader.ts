@@ -1,4 +1,5 @@
 /** Reads the committed records of offset ranges, in blocks of bounded size. */
+
 import { DAY_MS } from '@ottla/base/time'
 import { AssignedConsumer, type ConsumerRecord } from '@ottla/client/consumer'
 import type { LastBatch } from './leader-epochs.ts'

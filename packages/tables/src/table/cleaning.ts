@@ -3,8 +3,9 @@
  * more. Those are the files of expired snapshots, whoever has expired them, and those of failed commits and killed writers.
  */
 import { hasFailed } from '@ottla/base/objects'
+import { DAY_MS } from '@ottla/base/time'
 import { DATA } from '../format/manifests.ts'
-import { DAY_MS, type Snapshot, type TableMetadata } from '../format/metadata.ts'
+import type { Snapshot, TableMetadata } from '../format/metadata.ts'
 import { CLEANED_MS, expiredIn, isCleaningDue } from './expiry.ts'
 import { baseName, type Deciders, isOwn, namePrefix, standingOf } from './file-names.ts'
 import type { IcebergTable } from './iceberg-table.ts'

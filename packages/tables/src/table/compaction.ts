@@ -1,15 +1,9 @@
 /** Merges the small data files that Ottla wrote, and small or misnamed manifests, in one `replace` snapshot. */
 import { assert } from '@ottla/base'
+import { DAY_MS } from '@ottla/base/time'
 import type { DataFile } from '../format/data-file.ts'
 import { DATA, listedFile, liveEntries, type ManifestFile, namesDayAsSpec } from '../format/manifests.ts'
-import {
-  currentSchema,
-  currentSnapshot,
-  DAY_MS,
-  daySpec,
-  numberProperty,
-  type TableMetadata,
-} from '../format/metadata.ts'
+import { currentSchema, currentSnapshot, daySpec, numberProperty, type TableMetadata } from '../format/metadata.ts'
 import { isOwn, standingOf } from './file-names.ts'
 import type { IcebergTable } from './iceberg-table.ts'
 import { mayDeleteFrom, plannedManifests, plannedMerges, type SmallFile, smallBytes } from './merge-plan.ts'

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DAY_MS, type Properties, type SnapshotRef, type TableMetadata } from '../format/metadata.ts'
+import { DAY_MS } from '@ottla/base/time'
+import type { Properties, SnapshotRef, TableMetadata } from '../format/metadata.ts'
 import { range } from '../testing/lake.ts'
 import { expiredIn, isCleaningDue, SNAPSHOTS_MAX } from './expiry.ts'
 

@@ -1,8 +1,9 @@
 /** Decides which snapshots and references expire, by the specification's retention policy, and when a table is cleaned. */
+
+import { DAY_MS } from '@ottla/base/time'
 import {
   ancestry,
   type Change,
-  DAY_MS,
   numberProperty,
   type SnapshotId,
   type SnapshotRef,

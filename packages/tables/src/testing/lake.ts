@@ -6,7 +6,7 @@ import { seededRandom } from '@ottla/base'
 import type { HttpClient } from '@ottla/base/http'
 import { bytesSource, type ObjectStore } from '@ottla/base/objects'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
-import type { Clock } from '@ottla/base/time'
+import { type Clock, DAY_MS } from '@ottla/base/time'
 import { RestCatalog } from '../catalog/rest-catalog.ts'
 import { RestClient } from '../catalog/rest-client.ts'
 import { Storage } from '../catalog/storage.ts'
@@ -20,14 +20,7 @@ import {
   type ManifestWriter,
   totalsOf,
 } from '../format/manifests.ts'
-import {
-  type Change,
-  currentSnapshot,
-  DAY_MS,
-  printJson,
-  type Snapshot,
-  type TableMetadata,
-} from '../format/metadata.ts'
+import { type Change, currentSnapshot, printJson, type Snapshot, type TableMetadata } from '../format/metadata.ts'
 import { type Draft, IcebergTable, type TablePorts } from '../table/iceberg-table.ts'
 import { openTables } from '../table/open-tables.ts'
 import type { Append, DataFiles, Layout, MergeFiles, OpenOptions, Tables, TopicTable } from '../table/topic-table.ts'

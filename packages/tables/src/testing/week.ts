@@ -1,6 +1,6 @@
 /** A week of commits and upkeep in simulated time. */
 import assert from 'node:assert/strict'
-import { DAY_MS } from '../format/metadata.ts'
+import { DAY_MS } from '@ottla/base/time'
 import { Lake, mergeFiles, range } from './lake.ts'
 
 /** Asserts that the counts level off, and returns their peaks on each day, as sampled each hour. `perDay` is a multiple of 24. */

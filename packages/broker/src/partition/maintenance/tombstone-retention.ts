@@ -1,5 +1,6 @@
 /** Decides how long compaction retains expired tombstones and markers for the other replicas of a partition. Pure. */
 import type { WithProbes } from '@ottla/base/probes'
+import { DAY_MS } from '@ottla/base/time'
 
 /** The maximum age of the metadata image on a broker with a live session. */
 const IMAGE_AGE_MS_MAX = 10_000
@@ -7,7 +8,7 @@ const IMAGE_AGE_MS_MAX = 10_000
  * The additional time beyond `delete.retention.ms` for which tombstones are retained for offline replicas. Three days allow for an outage
  * over a long weekend.
  */
-const OFFLINE_RETENTION_MS = 3 * 24 * 60 * 60 * 1000
+const OFFLINE_RETENTION_MS = 3 * DAY_MS
 
 export interface ReplicatedPartition {
   readonly image: { readonly replicas: readonly number[] }

@@ -3,11 +3,10 @@ import { test } from 'node:test'
 import { bytesSource, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import { DAY_MS } from '@ottla/base/time'
 import type { TopicImage } from '@ottla/metadata'
 import { DESCRIPTOR_NAME, formatDescriptor, ORIGIN_NAME } from '@ottla/storage/remote'
 import { DeletedTopicSweep } from './deleted-topics.ts'
-
-const DAY_MS = 24 * 3_600_000
 
 const idOf = (name: string): string => name.padEnd(22, '_')
 

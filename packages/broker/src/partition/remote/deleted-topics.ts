@@ -14,7 +14,7 @@ import { evictOldest, LayeredMap } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { hasFailed, isValidKey } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
-import type { Clock } from '@ottla/base/time'
+import { type Clock, DAY_MS } from '@ottla/base/time'
 import { usesFolder } from '@ottla/config'
 import { folderOf, type MetadataImage, type Uuid } from '@ottla/metadata'
 import { ORIGIN_NAME, readDescriptor, type TimedStore, topicIdsIn } from '@ottla/storage/remote'
@@ -29,7 +29,7 @@ export interface DeletedTopicsOptions extends WithProbes {
   readonly hasTopic: (folder: Uuid) => Promise<boolean>
 }
 
-const MISSING_MS_MAX = 3 * 24 * 3_600_000
+const MISSING_MS_MAX = 3 * DAY_MS
 /** The maximum number of observed deletions that are tracked. Beyond this number, the oldest deleted topics are treated as missing. */
 const SEEN_MAX = 100_000
 
