@@ -1,4 +1,4 @@
-/** The wait with a time limit. The caller chooses the timers: with `ActiveTime`, a stall of the process does not count. */
+/** The wait with a timeout. The caller chooses the timers: with `ActiveTime`, a stall of the process does not count. */
 import { deferred } from '../deferred.ts'
 import type { Timers } from './timers.ts'
 

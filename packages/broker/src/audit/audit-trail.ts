@@ -1,7 +1,7 @@
 /** The audit trail of one run of a broker. It decides which events are stored singly and which are counted. README.md has the invariant. */
-import { assert, deferred, type Random, randomUuid, truncatedText } from '@ottla/base'
+import { assert, type Random, randomUuid, truncatedText } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
-import type { Clock, Timer, Timers } from '@ottla/base/time'
+import { type Clock, type Timer, type Timers, withTimeout } from '@ottla/base/time'
 import type { AuditRun, MetadataImage } from '@ottla/metadata'
 import { type EventClass, EventQueue, type EventQueueOptions } from './event-queue.ts'
 import type { Action, Actor, AuditEvent, Login, Occurrence } from './events.ts'
@@ -193,10 +193,7 @@ export class AuditTrail implements AsyncDisposable {
 
   /** Resolves when the step has ended, or after FLUSH_MS_MAX. */
   async #within(step: Promise<void>): Promise<void> {
-    const timedOut = deferred<void>()
-    const timer = this.#options.timers.after(FLUSH_MS_MAX, timedOut.resolve)
-    await Promise.race([step.catch(() => {}), timedOut.promise])
-    timer.cancel()
+    await withTimeout(() => step.catch(() => {}), { timers: this.#options.timers, timeoutMs: FLUSH_MS_MAX })
   }
 }
 

@@ -6,7 +6,7 @@
 import { type Deferred, deferred, isInstallationReplaced } from '@ottla/base'
 import type { ChildProcess, ChildProcesses } from '@ottla/base/child-processes'
 import type { Logger } from '@ottla/base/logging'
-import { type Clock, exponentialBackoffMs, pause, type Timers } from '@ottla/base/time'
+import { type Clock, exponentialBackoffMs, pause, type Timers, withTimeout } from '@ottla/base/time'
 import type { StartOptions } from '@ottla/broker/options'
 import type { MetadataStore } from '@ottla/metadata'
 import { type StoreReply, StoreServer } from '@ottla/metadata/shared'
@@ -124,12 +124,10 @@ export class SupervisedBroker implements AsyncDisposable {
 
   /** Requests a page of the broker's HTTP endpoint. Returns null if the broker does not respond. */
   async page(path: string): Promise<HostPage | null> {
-    if (this.#pages === null) return null
-    const late = deferred<null>()
-    const timeout = this.#options.timers.after(PAGE_MS_MAX, () => late.resolve(null))
-    const page = await Promise.race([this.#pages.request(path), late.promise])
-    timeout.cancel()
-    return page && { status: page.status, body: page.parts.join('') }
+    const pages = this.#pages
+    if (pages === null) return null
+    const page = await withTimeout(() => pages.request(path), { timers: this.#options.timers, timeoutMs: PAGE_MS_MAX })
+    return page ? { status: page.status, body: page.parts.join('') } : null
   }
 
   /** Requests a shutdown. The broker is not restarted afterwards. */

@@ -1,10 +1,10 @@
 /** An ObjectStore in a bucket of a storage service. It contains everything that does not depend on the service (bucket-api.ts). */
 import { assert } from '../../assert.ts'
-import { deferred } from '../../deferred.ts'
 import { randomUuid, systemRandom } from '../../random.ts'
 import { errorMessageOf } from '../../thrown.ts'
 import { systemTimers } from '../../time/node-timers.ts'
 import type { Timers } from '../../time/timers.ts'
+import { withTimeout } from '../../time/with-timeout.ts'
 import {
   assertKey,
   assertRange,
@@ -162,10 +162,7 @@ export class BucketStore implements ObjectStore {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#ending.abort()
     for (const call of this.#calls.keys()) call.abort()
-    const timedOut = deferred<void>()
-    const timer = systemTimers.after(END_MS_MAX, timedOut.resolve)
-    await Promise.race([Promise.allSettled(this.#calls.values()), timedOut.promise])
-    timer.cancel()
+    await withTimeout(() => Promise.allSettled(this.#calls.values()), { timers: systemTimers, timeoutMs: END_MS_MAX })
     this.#api[Symbol.dispose]()
   }
 }

@@ -1,6 +1,7 @@
 /** Reads a range of one object. If the connection closes during the response, requests the remaining bytes of the same object version. */
 import { freeBuffer } from '../../free-buffer.ts'
 import { systemRandom } from '../../random.ts'
+import { retry } from '../../time/retry.ts'
 import type { Timers } from '../../time/timers.ts'
 import { type ObjectPart, type ObjectRange, ObjectStoreError } from '../object-store.ts'
 import { ATTEMPTS_MAX, type BucketApi, failedWith, type RangeResponse, RequestError } from './bucket-api.ts'
@@ -30,16 +31,13 @@ export class Download {
   }
 
   async run(): Promise<ObjectPart> {
-    const { timers, signal } = this.#options
-    for (let attempt = 1; ; attempt++) {
-      try {
-        const { content, size, version } = await this.#readRemaining()
-        return { content, size, version }
-      } catch (error) {
-        if (!(error instanceof Interruption) || attempt === ATTEMPTS_MAX) throw error
-        await timers.sleep(systemRandom.below(PAUSE_MS_MAX * attempt), { signal })
-      }
-    }
+    const { content, size, version } = await retry(() => this.#readRemaining(), {
+      timers: this.#options.timers,
+      signal: this.#options.signal,
+      canRetry: (error, failures) => error instanceof Interruption && failures < ATTEMPTS_MAX,
+      backoffMs: (failures) => systemRandom.below(PAUSE_MS_MAX * failures),
+    })
+    return { content, size, version }
   }
 
   async #readRemaining(): Promise<ObjectPart> {
