@@ -102,7 +102,8 @@ class LeaderMoves {
     const movable = this.#movable(from, to)
     const led = movable.filter((index) => this.#placement.leaderOf(index) === from)
     if (pair.gainMax > 0 && this.#exchange(led, pair)) return true
-    const [missing, spare] = [this.#least - this.#counts.get(to)!, this.#most - this.#counts.get(from)!]
+    const missing = this.#least - this.#counts.get(to)!
+    const spare = this.#most - this.#counts.get(from)!
     // Moving partitions that a third broker leads also helps, provided that the third broker has surplus leaderships.
     return missing > 0 && spare > 0 && this.#exchange(this.#ledByOthers(movable, from), { from, to, gainMax: missing })
   }

@@ -170,7 +170,8 @@ export class Placement {
   /** Makes `id` the preferred leader by swapping it with the previous preferred leader in the replica list. */
   prefer(index: number, id: number): void {
     const { replicas } = this.#partitions[index]!
-    const [first, at] = [replicas.indexOf(this.leaderOf(index)!), replicas.indexOf(id)]
+    const first = replicas.indexOf(this.leaderOf(index)!)
+    const at = replicas.indexOf(id)
     this.#account(index, -1)
     ;[replicas[first], replicas[at]] = [replicas[at]!, replicas[first]!]
     this.#account(index, 1)
@@ -388,7 +389,8 @@ export class Placement {
 /** Whether the replicas span as many domains after the move as before. */
 function keepsDomains(replicas: readonly number[], move: { from: number; to: number }, domainOf: Domain): boolean {
   const [from, to] = [domainOf(move.from), domainOf(move.to)]
-  let [isLeft, isNew] = [from !== to, true]
+  let isLeft = from !== to
+  let isNew = true
   for (const id of replicas) {
     if (id === move.from) continue
     const domain = domainOf(id)

@@ -133,7 +133,8 @@ export function optionsWithExternalStore(options: StartOptions, id: number): Sta
 /** Returns the node ids that `optionsWithExternalStore` specifies for brokers without data, by the number of the broker. */
 export function newNodeIdsOf(options: LocalClusterOptions): Map<number, number> {
   const { brokers, dataDirectory = DEFAULT_DIRECTORY } = options
-  const [{ config }, { disk }] = [configFor(options), portsFor(options)]
+  const { config } = configFor(options)
+  const { disk } = portsFor(options)
   const numbers = Array.from({ length: config.isNodeIdGiven ? brokers : 0 }, (_, index) => index + 1)
   const empty = numbers.filter((id) => !hasBrokerData(disk, dataDirectory, id))
   return new Map(empty.map((id) => [id, config.nodeId + id - 1]))

@@ -84,7 +84,8 @@ async function connectionSettings(
 
 /** Returns null for another mechanism. GSSAPI is Kafka's default, so a file that is evidently for Kerberos need not name it. */
 function kerberosOf(values: ClientProperties, path: string): KerberosOptions | null {
-  const [mechanism, text] = [values.get('sasl.mechanism'), values.get('sasl.jaas.config')]
+  const mechanism = values.get('sasl.mechanism')
+  const text = values.get('sasl.jaas.config')
   if (mechanism !== undefined && mechanism !== 'GSSAPI') return null
   const serviceName = values.get('sasl.kerberos.service.name')
   const isImplied = text === undefined ? serviceName !== undefined : /Krb5LoginModule\s/.test(text)

@@ -84,7 +84,8 @@ function originsOf(name: string, get: Get): string[] {
 
 function pemOf(prefix: string): NonNullable<Translation['derive']> {
   return ({ get, readText, namesIn }) => {
-    const [text, path] = [get(`${prefix}.pem`), get(`${prefix}.location`)]
+    const text = get(`${prefix}.pem`)
+    const path = get(`${prefix}.location`)
     if (text !== undefined) return text
     // With "probe", librdkafka looks for the system's CAs.
     if (path === '' || path === 'probe') return undefined

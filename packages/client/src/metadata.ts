@@ -326,7 +326,8 @@ export class Metadata {
     const reported = (await Promise.all(queries)).flat()
     const countOf = (topicId: string | undefined): number => reported.filter((id) => id === topicId).length
     return topics.filter(({ name, topicId }) => {
-      const [newCount, known] = [countOf(topicId), countOf(this.#topics.get(name)?.topicId)]
+      const newCount = countOf(topicId)
+      const known = countOf(this.#topics.get(name)?.topicId)
       return newCount * 2 > witnesses.length || (newCount >= known && this.#hasConfirmationTimedOut(name, topicId))
     })
   }

@@ -78,7 +78,8 @@ export class BrokerConfig {
     this.#dynamic = this.hasDynamicListeners
       ? dynamic
       : { broker: withoutListenerSettings(dynamic.broker), cluster: withoutListenerSettings(dynamic.cluster) }
-    const [{ broker }, errors] = [this.#dynamic, [] as string[]]
+    const { broker } = this.#dynamic
+    const errors: string[] = []
     const listeners = LISTENER_LISTS.some((name) => broker.has(name))
       ? resolveListeners({ values: new Map([...parts.written, ...broker]), hostName: parts.hostName }, errors)
       : parts.listeners
@@ -438,6 +439,7 @@ function keyNamed(name: string): ConfigKey {
 /** Parses `address:limit`, where an IPv6 address may itself contain colons. `localhost` expands to two addresses. */
 function addressesAndLimit(item: string): [string, number][] {
   const at = item.lastIndexOf(':')
-  const [host, limit] = [item.slice(0, at).trim(), Number(item.slice(at + 1))]
+  const host = item.slice(0, at).trim()
+  const limit = Number(item.slice(at + 1))
   return (host.toLowerCase() === 'localhost' ? ['127.0.0.1', '::1'] : [host]).map((address) => [address, limit])
 }

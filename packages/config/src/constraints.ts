@@ -213,7 +213,8 @@ function* timing(config: BrokerConfig, kind: 'consumer' | 'share' | 'streams'): 
   for (const what of ['session.timeout.ms', 'heartbeat.interval.ms']) {
     yield* inside(config, `group.${kind}.${what}`, [`group.${kind}.min.${what}`, `group.${kind}.max.${what}`])
   }
-  const [heartbeat, session] = [`group.${kind}.heartbeat.interval.ms`, `group.${kind}.session.timeout.ms`]
+  const heartbeat = `group.${kind}.heartbeat.interval.ms`
+  const session = `group.${kind}.session.timeout.ms`
   if (config.int(heartbeat) >= config.int(session)) yield `Cannot use "${heartbeat}": it must be less than "${session}"`
 }
 

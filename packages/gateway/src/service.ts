@@ -22,7 +22,9 @@ const NAME = /^[\w.-]{1,249}$/
 const BUILT_IN_REGISTRY = 'http://listener/registry'
 
 export const service: Service = ({ routes, settings, metrics }) => {
-  const [writes, reads, jobs] = [new WriteRoute(metrics), new ReadRoutes(metrics), new JobRoutes(metrics)]
+  const writes = new WriteRoute(metrics)
+  const reads = new ReadRoutes(metrics)
+  const jobs = new JobRoutes(metrics)
   const handlers = new Map<RouteDefinition, Handler>([
     [WRITE_RECORDS, (call) => writes.write(call)],
     [VALIDATE_WEBHOOK, (call) => writes.validateWebhook(call)],
@@ -96,7 +98,8 @@ function callerSchemas(settings: ServiceSettings): (client: Client, caller: Call
 function externalRegistry(settings: ServiceSettings): RegistryAccess | null {
   const url = settings.text('schema.registry.url') ?? ''
   if (url === '') return null
-  const [userInfo, token] = [settings.text('schema.registry.user.info'), settings.text('schema.registry.token')]
+  const userInfo = settings.text('schema.registry.user.info')
+  const token = settings.text('schema.registry.token')
   const authorization =
     token === null ? userInfo && `Basic ${Buffer.from(userInfo).toString('base64')}` : `Bearer ${token}`
   return {

@@ -122,7 +122,9 @@ function knownFields(
 
 /** Returns the source text of a property in a valid JSON object. As with JSON.parse, the last duplicate wins. */
 function memberText(json: string, name: string): string {
-  let [depth, start, found] = [0, -1, '']
+  let depth = 0
+  let start = -1
+  let found = ''
   let isName = true
   for (let at = 0; at < json.length; at++) {
     const sign = json[at]

@@ -90,7 +90,9 @@ export class RequestMemory {
   }
 
   shareOf(caller: string): RequestShare {
-    let [bodyBytes, valueBytes, isDisposed] = [0, 0, false]
+    let bodyBytes = 0
+    let valueBytes = 0
+    let isDisposed = false
     let lane = this.#small
     const keepValues = (bytes: number): void => {
       if (bytes >= valueBytes) return

@@ -125,7 +125,8 @@ function journalsOf(trial: Trial, { hasJournal }: Repertoire): Cast['hasJournal'
 function topicConfigsOf(trial: Trial): Cast['topicConfigs'] {
   const random = trial.random('topic configs')
   const indexes = { 'index.interval.bytes': random.below(300), 'segment.index.bytes': 60 + random.below(300) }
-  const [messages, ms] = [1 + random.below(4), 1 + random.below(10)]
+  const messages = 1 + random.below(4)
+  const ms = 1 + random.below(10)
   const configs = {
     ...(trial.has('small-indexes', SMALL_INDEXES_ONE_IN) && indexes),
     ...(trial.has('flush-messages', FLUSH_ONE_IN) && { 'flush.messages': messages }),

@@ -106,7 +106,8 @@ class ClusterRun {
   }
 
   #startCluster(): Promise<SimulatedCluster> {
-    const [trial, { lie }] = [this.#trial, this.#options]
+    const trial = this.#trial
+    const { lie } = this.#options
     const { brokers, loads, farBroker, minInSyncReplicas, disklessMergeMs } = this.#cast
     const { hasJournal, journalLimits, twoDirectories } = this.#cast
     const settings = {
@@ -133,7 +134,9 @@ class ClusterRun {
   }
 
   async #prepare(cluster: SimulatedCluster): Promise<Stage> {
-    const [trial, cast, names] = [this.#trial, this.#cast, this.#topics]
+    const trial = this.#trial
+    const cast = this.#cast
+    const names = this.#topics
     const { time, ids: brokers } = cluster
     const [first, second] = [await cluster.client(), await cluster.client()]
     const steady = await cluster.client({ isSteady: true })

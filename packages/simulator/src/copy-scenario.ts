@@ -71,7 +71,8 @@ class CopyRun {
   }
 
   async run(): Promise<string[]> {
-    const [cluster, { time }] = [this.#cluster, this.#cluster]
+    const cluster = this.#cluster
+    const { time } = this.#cluster
     const replicas = [...this.#sources, COPIER]
     await time.until(
       createTopics(this.#client, [{ name: TOPIC_PARTITION.topic, assignments: [this.#sources], configs: CONFIGS }]),
@@ -125,7 +126,8 @@ class CopyRun {
 
   /** Writes a record, then some unrelated records, and then the first record's tombstone or transaction marker. */
   async #write(): Promise<void> {
-    const [key, value] = [`key ${this.#random.below(KEYS)}`, `value ${++this.#writes}`]
+    const key = `key ${this.#random.below(KEYS)}`
+    const value = `value ${++this.#writes}`
     const fill = async (): Promise<void> => {
       for (let count = this.#random.below(8); count > 0; count--) await this.#put(`filler ${++this.#writes}`, 'filler')
     }

@@ -81,7 +81,8 @@ class RestoreRun {
   }
 
   async run(): Promise<string[]> {
-    const [cluster, trial] = [this.#cluster, this.#trial]
+    const cluster = this.#cluster
+    const trial = this.#trial
     await this.#create(AGED, { configs: SMALL_SEGMENTS })
     await this.#create(MOVED, { replicas: [1] })
     if (trial.has('tiered', 3)) await this.#create('tiered', { configs: TIERED })
@@ -127,7 +128,8 @@ class RestoreRun {
 
   /** Ends the time before the disaster. Returns the brokers that the recovery gives up. */
   async #lastMoment(): Promise<number[]> {
-    const [cluster, trial] = [this.#cluster, this.#trial]
+    const cluster = this.#cluster
+    const trial = this.#trial
     const { controllerId } = cluster.image
     const others = this.#running.filter((id) => id !== controllerId)
     if (this.#down === null && controllerId > 0 && trial.has('lone-controller', 4)) {
@@ -151,7 +153,8 @@ class RestoreRun {
 
   /** Starts the brokers at random times, and runs the command at a random time. The brokers that it gives up start last. */
   async #recover(without: readonly number[]): Promise<void> {
-    const [cluster, { time }] = [this.#cluster, this.#cluster]
+    const cluster = this.#cluster
+    const { time } = this.#cluster
     const launch = (id: number): void => {
       this.#trial.log(`broker ${id} starts`)
       cluster.launchBroker(id).catch((error) => this.#anomalies.push(`failed start: broker ${id}: ${error}`))

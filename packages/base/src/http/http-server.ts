@@ -217,7 +217,8 @@ async function serve(
 ): Promise<void> {
   watchBody(message, response, time)
   const gone = new AbortController()
-  const [abort, startMs] = [() => gone.abort(RESPONSE_ENDED), time.clock.monotonicMs()]
+  const abort = () => gone.abort(RESPONSE_ENDED)
+  const startMs = time.clock.monotonicMs()
   response.on('close', () => {
     const leftMs = startMs + UNAWAITED_MS_MAX - time.clock.monotonicMs()
     if (leftMs > 0 && !response.headersSent && hasBody(message) && message.complete) time.timers.after(leftMs, abort)
@@ -321,7 +322,8 @@ class ResponseSender {
   }
 
   async send({ status, contentType, headers = {}, cookies, body }: HttpResponse): Promise<void> {
-    const [response, isHead] = [this.#response, this.#isHead]
+    const response = this.#response
+    const isHead = this.#isHead
     const isWhole = typeof body === 'string' || isBytes(body)
     const length = isWhole && !WITHOUT_CONTENT.includes(status) ? { 'content-length': Buffer.byteLength(body) } : {}
     // Disable content sniffing, so that browsers never treat text that contains untrusted names as HTML.

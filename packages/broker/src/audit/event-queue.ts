@@ -142,7 +142,8 @@ export class EventQueue implements Disposable {
   #nextBatch(): { batch: Buffer; count: number } {
     const { run, clusterId } = this.#options
     const builder = new BatchBuilder({ bytesMax: Number.POSITIVE_INFINITY })
-    let [count, bytes] = [0, 0]
+    let count = 0
+    let bytes = 0
     for (; count < this.#queued.length && bytes < BATCH_BYTES; count++) {
       const { event, sequence } = this.#queued[count]!
       const value = encodeEvent(event, { clusterId: clusterId(), run, sequence })

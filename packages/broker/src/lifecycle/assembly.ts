@@ -170,7 +170,8 @@ export async function assemble(
   })
   const { clock, timers, logger } = ports
   const current = new CurrentImage({ ...ports, config: storage.config })
-  const [config, image] = [() => current.config, () => current.image]
+  const config = () => current.config
+  const image = () => current.image
   const { nodeId: brokerId } = storage.config
   const basis: CommonParts = {
     sends: openSends(storage.config, ports),

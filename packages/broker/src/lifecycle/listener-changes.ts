@@ -115,7 +115,8 @@ export class ListenerChanges {
 
   /** Applies the controller's rules. The returned command has no APPEND or SUBTRACT of listeners, whose static value only this broker knows. */
   #plan(given: AlterConfig): { command: AlterConfig; change: Change } {
-    const [image, config] = [this.#options.image(), this.#options.config()]
+    const image = this.#options.image()
+    const config = this.#options.config()
     const plan = planAlterConfig(image, given, { config, newTierId: () => '' })
     if (plan instanceof ProtocolError) throw plan
     const values = alteredValues(image, given, config)
@@ -186,7 +187,8 @@ export class ListenerChanges {
     const host = tls.peer.checksHostName ? listener.advertisedHost : null
     for (const { id, response } of await this.#askPeers(listener.name)) {
       if (listener.name !== config().interBrokerListenerName && response?.isInterBroker !== true) continue
-      const [chain, trusted] = [response?.chain.toString(), response?.trusted.toString()]
+      const chain = response?.chain.toString()
+      const trusted = response?.trusted.toString()
       const problem = chain
         ? problemForPeer(change, { peer: { id, chain, trusted: trusted || null }, host })
         : problemForAbsentPeer(change, { id, host })

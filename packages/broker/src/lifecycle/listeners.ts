@@ -451,7 +451,8 @@ async function listenerSecurity(
   protocol: SecurityProtocol,
   options: Omit<ListenerTlsOptions, 'hasSasl'> & SaslOptions,
 ): Promise<ListenerSecurity> {
-  const [hasSasl, hasTls] = [protocol.startsWith('SASL_'), protocol.endsWith('SSL')]
+  const hasSasl = protocol.startsWith('SASL_')
+  const hasTls = protocol.endsWith('SSL')
   const secrets = hasSasl ? await saslSecrets(options) : NO_SECRETS
   const config = (): BrokerConfig => options.config().withValues(secrets)
   const mechanisms = hasSasl

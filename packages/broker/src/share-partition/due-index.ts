@@ -98,7 +98,8 @@ export class DueIndex {
    */
   replace({ first, last }: OffsetRange, { found, nowMs }: { found: readonly DelayedRange[]; nowMs: number }): void {
     const ranges = this.#ranges
-    const [from, to] = [this.#indexOf(first), firstIndex((i) => ranges[i]!.first > last, { to: ranges.length })]
+    const from = this.#indexOf(first)
+    const to = firstIndex((i) => ranges[i]!.first > last, { to: ranges.length })
     if (from >= to && found.length === 0) return
     const [head, tail] = [ranges[from], ranges[to - 1]]
     const changed = [
@@ -191,7 +192,10 @@ export function encodeDueIndex({ leaderEpoch, delayMs, endOffset, rangeSize, ran
 export function decodeDueIndex(bytes: Buffer): StoredDueIndex | null {
   const reader = new NumberReader(bytes)
   if (reader.isAtEnd || reader.next() !== VERSION) return null
-  const [leaderEpoch, delayMs, endOffset, rangeSize] = [reader.next(), reader.next(), reader.next(), reader.next()]
+  const leaderEpoch = reader.next()
+  const delayMs = reader.next()
+  const endOffset = reader.next()
+  const rangeSize = reader.next()
   const ranges: DelayedRange[] = []
   let end = 0
   while (!reader.isAtEnd) {

@@ -127,7 +127,8 @@ export class InFlightRecords {
    * the offset after the last record that consumers may read.
    */
   takeTurn(nowMs: number, { rules, logEnd }: { readonly rules: DeliveryRules; readonly logEnd: number }): number {
-    const [next, undelayed] = [this.nextOffset(nowMs, rules), this.#firstUndelayed(nowMs)]
+    const next = this.nextOffset(nowMs, rules)
+    const undelayed = this.#firstUndelayed(nowMs)
     // Records that were in flight at the previous leader are not treated as delayed, so that they are redelivered in offset order.
     const isDelayed = next < undelayed && this.#index.earliest!.dueMs !== UNREAD_MS
     const yields = isDelayed && this.#wasDelayedTurn && undelayed < (this.isFull ? this.endOffset : logEnd)

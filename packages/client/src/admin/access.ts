@@ -99,7 +99,8 @@ export async function explainAccess(
 }
 
 function codesOf(check: AccessCheck) {
-  const [resourceType, operation] = [ACL_RESOURCE_TYPES[check.resourceType], ACL_OPERATIONS[check.operation]]
+  const resourceType = ACL_RESOURCE_TYPES[check.resourceType]
+  const operation = ACL_OPERATIONS[check.operation]
   if (typeof resourceType !== 'number' || typeof operation !== 'number' || typeof check.resourceName !== 'string') {
     throw new TypeError(
       `explainAccess expects checks such as { resourceType: 'topic', resourceName: 'TOPIC', operation: 'read' }, not ${JSON.stringify(check)}`,

@@ -123,7 +123,8 @@ async function asCreated(
     const requested = topics.find(({ name }) => name === outcome.name)
     if (topic === undefined || topic.error !== null || requested === undefined) return outcome
     const { topicId, partitions: rows } = topic
-    const [partitions, replicationFactor] = [rows.length, rows[0]?.replicas.length ?? 0]
+    const partitions = rows.length
+    const replicationFactor = rows[0]?.replicas.length ?? 0
     const wanted = {
       partitions: requested.assignments?.length ?? requested.partitions ?? partitions,
       replicationFactor: requested.assignments?.[0]?.length ?? requested.replicationFactor ?? replicationFactor,

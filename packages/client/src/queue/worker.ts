@@ -344,7 +344,8 @@ export class Worker<Value> {
     const { connection, queue } = this.#parts
     const { partition, offset } = originOf(record)
     const recordId = `${record.topic}-${partition}@${offset}`
-    const [key, job] = [jobHeader(record.headers, 'resultKey') ?? recordId, jobHeader(record.headers, 'id') ?? recordId]
+    const key = jobHeader(record.headers, 'resultKey') ?? recordId
+    const job = jobHeader(record.headers, 'id') ?? recordId
     await storeReport(connection, { ...report, queue, key, job })
   }
 

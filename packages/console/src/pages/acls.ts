@@ -105,7 +105,8 @@ function columnsOf(t: Texts, { refusal, remove }: Removal): Column<AclEntry>[] {
       cell: ({ host }) => (host === '*' ? h('span', { class: 'nothing dim' }, t.everywhere) : h(Whole, { text: host })),
     },
     actionsColumn<AclEntry>(t, '6.5rem', (acl) => {
-      const [title, label] = [t.aclForm.remove, `${t.aclForm.remove} ${aclText(acl, t)}`]
+      const title = t.aclForm.remove
+      const label = `${t.aclForm.remove} ${aclText(acl, t)}`
       return h(ChangeButton, { title, label, refusal, quiet: true, onClick: () => remove(acl) })
     }),
   ]

@@ -80,7 +80,9 @@ export class Format {
   time(ms: number | null | undefined): string {
     if (ms == null || ms < 0) return NOTHING
     const parts = new Map(this.#times.formatToParts(ms).map(({ type, value }) => [type, value]))
-    const [year, month, day] = [parts.get('year'), parts.get('month'), parts.get('day')]
+    const year = parts.get('year')
+    const month = parts.get('month')
+    const day = parts.get('day')
     const clock = `${parts.get('hour')}:${parts.get('minute')}:${parts.get('second')}.${parts.get('fractionalSecond')}`
     return `${year}-${month}-${day} ${clock}`
   }

@@ -34,10 +34,12 @@ export function Moves(): JSX.Element | null {
   const loaded = useData<RunningMoves>(useSeesMoves() ? 'moves' : null, MOVES_EVERY_MS)
   const { data, failure, reload } = loaded
   const [open, setOpen] = useState<'cancel' | 'finish' | null>(null)
-  const [cancelRefusal, finishRefusal] = [useRefusal(TO_MOVE), useRefusal(TO_MOVE, TO_THROTTLE)]
+  const cancelRefusal = useRefusal(TO_MOVE)
+  const finishRefusal = useRefusal(TO_MOVE, TO_THROTTLE)
   useFinishing(loaded)
   const dialog = { onClose: () => setOpen(null), onDone: reload }
-  const [isMoving, isLeft] = [data !== null && data.moves.length > 0, isThrottleLeft(data)]
+  const isMoving = data !== null && data.moves.length > 0
+  const isLeft = isThrottleLeft(data)
   if (
     !isMoving &&
     !isLeft &&

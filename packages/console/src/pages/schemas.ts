@@ -149,7 +149,8 @@ export function SubjectPage({ name }: { name: string }): JSX.Element {
   if (subject === null)
     return h('div', { class: 'page' }, h('header', { class: 'title' }, heading), h(Waiting, { failure, retry: reload }))
   const dialog = { onClose: () => setOpen(null), onDone: reload }
-  const [isSubjectDeleted, isVersionDeleted] = [isDeleted(subject, null), isDeleted(subject, version)]
+  const isSubjectDeleted = isDeleted(subject, null)
+  const isVersionDeleted = isDeleted(subject, version)
   const level = subject.inherits === true ? null : subject.compatibility
   return h(
     'div',

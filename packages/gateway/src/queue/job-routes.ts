@@ -57,7 +57,8 @@ export class JobRoutes {
   }
 
   async take({ client, retainClient, name, query, schemas, expiresMs, holder, signal }: Call): Promise<Response> {
-    const [limit, decode] = [query.integer('limit') ?? 1, query.flag('decode')]
+    const limit = query.integer('limit') ?? 1
+    const decode = query.flag('decode')
     const waitMs = Math.min(query.integer('waitMs') ?? 0, expiresMs - client.ports.clock.wallMs())
     // The holders of signed tokens share a client whose credentials do not expire.
     const mayFetch = (): boolean => holder !== null || client.ports.clock.wallMs() < expiresMs - EXPIRY_MARGIN_MS

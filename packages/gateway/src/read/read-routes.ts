@@ -49,7 +49,8 @@ export class ReadRoutes {
   }
 
   async #readLines(call: Call, cursor: Cursor | null): Promise<Response> {
-    const [limit, from] = [call.query.integer('limit'), call.query.text('from') ?? 'beginning']
+    const limit = call.query.integer('limit')
+    const from = call.query.text('from') ?? 'beginning'
     // An HTTP/1.0 client cannot detect a truncated streaming response, so its cursor would skip the missing records.
     if (limit === null && call.isHttp10)
       throw invalid('A read without a limit requires HTTP/1.1: add limit=N, or set "proxy_http_version 1.1" in nginx')
@@ -107,7 +108,8 @@ export class ReadRoutes {
     const decode = query.flag('decode')
     const key = JSON.stringify([user, name, topic.topicId, decode])
     const feed = getOrInsert(this.#feeds, key, () => {
-      const [onFetch, onEnded] = [() => this.#fetches.add(), () => void this.#feeds.delete(key)]
+      const onFetch = () => this.#fetches.add()
+      const onEnded = () => void this.#feeds.delete(key)
       return new TopicFeed(topic, { cache: this.#cache, historyLanes: this.#historyLanes, onFetch, onEnded })
     })
     this.#cache.expire()

@@ -104,7 +104,8 @@ function mayManage(acls: readonly Acl[], { author, allowsUnlisted }: Omit<Situat
     if (found.some(({ host }) => host === '*' || host === author.host)) return true
     return found.length > 0 ? null : false
   }
-  const [isAllowed, isDenied] = [has('allow', ['all', 'alter']), has('deny', ['all', 'alter', 'describe'])]
+  const isAllowed = has('allow', ['all', 'alter'])
+  const isDenied = has('deny', ['all', 'alter', 'describe'])
   if (isDenied === true || isAllowed === false) return false
   return isDenied === null ? null : isAllowed
 }

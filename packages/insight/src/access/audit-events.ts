@@ -100,7 +100,8 @@ function parsed(event: OcsfEvent, offset: number): Fields {
 
 /** Takes the user, the groups, the address and the resource from the masked event, in which any object or array may have become a string. */
 function masked(entry: Fields, event: Partial<OcsfEvent>): Fields {
-  const [user, resource] = [event.actor?.user ?? event.user, event.resources?.[0]]
+  const user = event.actor?.user ?? event.user
+  const resource = event.resources?.[0]
   return {
     ...entry,
     user: entry.user === null ? null : (user?.name ?? MASK_TEXT),

@@ -24,7 +24,9 @@ export interface AuditSearch {
 
 type Scan = Pick<AuditPage, 'events' | 'read' | 'reachedMs' | 'cursor'>
 
-const [ENABLE, TOPIC_NAME, DEFAULT_TOPIC] = ['audit.enable', 'audit.topic.name', '__audit_log']
+const ENABLE = 'audit.enable'
+const TOPIC_NAME = 'audit.topic.name'
+const DEFAULT_TOPIC = '__audit_log'
 const READ_MAX = 100_000
 const TIME_MS_MAX = 3_000
 /** The number of events in the first window that is read, and in the largest. */
@@ -40,7 +42,9 @@ export async function searchAuditTrail(client: Client, search: AuditSearch): Pro
   const brokers = [...(await brokerSettings(client, [ENABLE, TOPIC_NAME]))]
   const idsWhere = (flag: boolean | null): number[] =>
     brokers.filter(([, settings]) => flagIn(settings, ENABLE) === flag).map(([id]) => id)
-  const [recording, notRecording, unconfirmed] = [idsWhere(true), idsWhere(false), idsWhere(null)]
+  const recording = idsWhere(true)
+  const notRecording = idsWhere(false)
+  const unconfirmed = idsWhere(null)
   const named = brokers.filter(([id]) => recording.length === 0 || recording.includes(id))
   const topic = named.map(([, settings]) => settings?.get(TOPIC_NAME)).find(Boolean) ?? DEFAULT_TOPIC
   const about = { topic, recording, notRecording, unconfirmed }
@@ -65,7 +69,8 @@ async function scan(client: Client, topic: string, search: AuditSearch): Promise
   const { start, end } = await rangeOf(client, topic, search)
   // An event can be stored twice.
   const found = new Map<string, AuditEntry>()
-  let [until, size] = [end, WINDOW_FIRST]
+  let until = end
+  let size = WINDOW_FIRST
   let reachedMs: number | null = null
   while (until > start && end - until < readMax && clock.monotonicMs() < deadlineMs) {
     const from = Math.max(start, until - size, end - readMax)

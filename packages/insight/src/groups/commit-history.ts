@@ -72,9 +72,11 @@ export class CommitHistory {
         client,
         partitions.map((partition) => ({ topic: OFFSETS_TOPIC, partition, at })),
       )
-    const [ends, firsts] = [await offsetsAt('end'), await offsetsAt({ timestampMs: oldestMs })]
+    const ends = await offsetsAt('end')
+    const firsts = await offsetsAt({ timestampMs: oldestMs })
     const assignments = partitions.flatMap((partition, i) => {
-      const [end, first] = [ends[i]!.offset, firsts[i]!.offset]
+      const end = ends[i]!.offset
+      const first = firsts[i]!.offset
       const from = this.#next.get(partition) ?? Math.max(first < 0 ? end : first, end - COMMITS_READ_MAX)
       return from < end ? [{ topic: OFFSETS_TOPIC, partition, from, until: end }] : []
     })

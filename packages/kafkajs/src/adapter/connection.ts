@@ -198,7 +198,8 @@ export class Connection {
     this.queueSizes.setRequests(broker, waitingCount)
     const key = stage === 'timed-out' ? 'REQUEST_TIMEOUT' : 'REQUEST'
     if (stage === 'sent' || !this.events.has(key)) return
-    const [duration, pendingDuration] = [Math.round(report.durationMs), Math.round(report.queuedMs)]
+    const duration = Math.round(report.durationMs)
+    const pendingDuration = Math.round(report.queuedMs)
     const sentAt = this.ports.clock.wallMs() - duration
     const request = { broker, clientId, apiKey, apiName, apiVersion, correlationId }
     const outcome = key === 'REQUEST' ? { size: report.responseBytes, duration } : {}

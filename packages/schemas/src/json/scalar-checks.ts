@@ -29,7 +29,8 @@ export function typeCheck(keywords: Keywords): Check | null {
 }
 
 export function constantChecks(keywords: Keywords): Check | null {
-  const [constant, values] = [keywords.get('const'), keywords.get('enum') as JsonValue[] | undefined]
+  const constant = keywords.get('const')
+  const values = keywords.get('enum') as JsonValue[] | undefined
   const shown = (values ?? []).slice(0, SHOWN_VALUES_MAX).map((one) => (typeof one === 'string' ? one : printJson(one)))
   const allowed = shown.join(', ') + (shown.length < (values ?? []).length ? ', …' : '')
   return allOf([
@@ -56,7 +57,8 @@ export function numberChecks(keywords: Keywords): Check<number> | null {
   const limit = (keyword: string, sign: '<' | '<=' | '>' | '>='): Check<number> | null => {
     const bound = keywords.number(keyword)
     if (bound === undefined) return null
-    const [isUpper, isInclusive] = [sign.startsWith('<'), sign.endsWith('=')]
+    const isUpper = sign.startsWith('<')
+    const isInclusive = sign.endsWith('=')
     return assertion(`must be ${sign} ${bound}`, (value) => (value === bound ? isInclusive : value < bound === isUpper))
   }
   const factor = keywords.number('multipleOf')

@@ -59,7 +59,8 @@ export function sizeChecks<Value>(
   keywords: Keywords,
   { suffix, unit, sizeOf }: { suffix: string; unit: string; sizeOf: (value: Value) => number },
 ): Check<Value> | null {
-  const [min, max] = [keywords.number(`min${suffix}`), keywords.number(`max${suffix}`)]
+  const min = keywords.number(`min${suffix}`)
+  const max = keywords.number(`max${suffix}`)
   return allOf<Value>([
     max === undefined ? null : assertion(`must NOT have more than ${max} ${unit}`, (value) => sizeOf(value) <= max),
     min === undefined ? null : assertion(`must NOT have fewer than ${min} ${unit}`, (value) => sizeOf(value) >= min),

@@ -42,7 +42,8 @@ export class AuditSender implements AuditPort {
   }
 
   async begin(caller: AuditedCaller, changes: readonly AuditedChange[]): ReturnType<AuditPort['begin']> {
-    const [id, recorded] = [++this.#lastId, deferred<boolean>()]
+    const id = ++this.#lastId
+    const recorded = deferred<boolean>()
     this.#beginning.set(id, recorded)
     this.#post({ kind: 'audit', step: 'begin', id, caller, changes })
     if (await recorded.promise) return (result) => this.#post({ kind: 'audit', step: 'end', id, result })

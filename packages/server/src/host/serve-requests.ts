@@ -111,7 +111,8 @@ class ThreadServer {
   }
 
   async #respond(request: HttpRequest, arrival: Arrival): Promise<HttpResponse> {
-    const [whole, { gone }] = [serviceRequestOf(request, arrival), request]
+    const whole = serviceRequestOf(request, arrival)
+    const { gone } = request
     const url = this.#isRetired ? null : this.#options.ownUrl(request.url)
     if (url === null) {
       this.#countIfChange(whole, gone)

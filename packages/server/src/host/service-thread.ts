@@ -140,10 +140,8 @@ export class ServiceThread implements AsyncDisposable {
     // The thread enforces its limit itself, unless it is blocked.
     if (this.#isDisposed || this.#useCount >= 2 * CONNECTIONS_MAX) return socket.destroy()
     const { thread, relay } = this.#use()
-    const [id, peer] = [
-      ++this.#lastConnectionId,
-      { remoteAddress: socket.remoteAddress, remotePort: socket.remotePort },
-    ]
+    const id = ++this.#lastConnectionId
+    const peer = { remoteAddress: socket.remoteAddress, remotePort: socket.remotePort }
     thread.post({ kind: 'connection', id, peer, arrival } satisfies ToThread)
     const onClosed = (): void => {
       this.#release()

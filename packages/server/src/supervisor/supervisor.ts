@@ -166,7 +166,8 @@ export class Supervisor implements AsyncDisposable {
 }
 
 function membersOfCluster({ brokers, ...options }: LocalClusterOptions): Member[] {
-  const [isExternal, isNewCluster] = [hasExternalStore(options), !isFormatted(options)]
+  const isExternal = hasExternalStore(options)
+  const isNewCluster = !isFormatted(options)
   const newIds = isExternal ? newNodeIdsOf({ ...options, brokers }) : new Map<number, number>()
   return Array.from({ length: brokers }, (_, index) => {
     const id = index + 1

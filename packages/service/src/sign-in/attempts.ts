@@ -46,7 +46,8 @@ export class Attempts {
     { next, isRestart }: Pick<State, 'next' | 'isRestart'>,
     sent: ReadonlyMap<string, string>,
   ): Promise<{ attempt: Attempt; cookies: string[] }> {
-    const [nonce, verifier] = [oauth.generateRandomNonce(), oauth.generateRandomCodeVerifier()]
+    const nonce = oauth.generateRandomNonce()
+    const verifier = oauth.generateRandomCodeVerifier()
     const codeChallenge = await oauth.calculatePKCECodeChallenge(verifier)
     const begunMs = this.#clock.wallMs()
     const content: State = {

@@ -111,7 +111,8 @@ export class OpenIdProvider {
 
   async #exchange(query: URLSearchParams, { state, nonce, verifier }: Challenge): Promise<Tokens> {
     const { clientSecret, redirectUri, authMethod, parameters } = this.#options
-    const [server, client] = [await this.#server(), this.#client]
+    const server = await this.#server()
+    const client = this.#client
     const callback = oauth.validateAuthResponse(server, client, query, state)
     const methods = authMethod === null ? server.token_endpoint_auth_methods_supported : [authMethod]
     const isBasic = methods?.includes('client_secret_basic') ?? true

@@ -55,7 +55,8 @@ export class Balancers implements Disposable {
     const check = checker.newBalancer()
     let shown = ''
     while (true) {
-      const [settings, beganMs] = [this.#options.settings(), time.monotonicMs()]
+      const settings = this.#options.settings()
+      const beganMs = time.monotonicMs()
       const step = await balancer.step({ ...settings, brokerFailureMs: speed * settings.brokerFailureMs }, signal)
       const { status, started, observedMs, pauseMs } = step
       this.last = step

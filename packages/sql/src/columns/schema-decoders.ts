@@ -245,7 +245,8 @@ export class SchemaDecoders<T> {
         id,
       )
     const rowReader = (type: Message) => {
-      const [read, asRow] = [reader.partialReader(type, ({ name }) => columns?.reads(name) ?? true), rowMaker(type)]
+      const read = reader.partialReader(type, ({ name }) => columns?.reads(name) ?? true)
+      const asRow = rowMaker(type)
       return (body: Buffer) => asRow(read(body))
     }
     if (declaresNow) rowMaker(messageAt(schema, [0]))(this.#make.null)

@@ -228,7 +228,8 @@ export class Shape {
     const isRead = !isColumn || table.isRead(name)
     if (!isColumn) table.nestedFieldsLeft--
     else if (isRead) table.readColumnsLeft--
-    const [json, index] = [JSON.stringify(name), this.fields.size]
+    const json = JSON.stringify(name)
+    const index = this.fields.size
     const field: Field = {
       name,
       token: Buffer.from(json),

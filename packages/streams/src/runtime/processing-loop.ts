@@ -325,7 +325,8 @@ export class ProcessingLoop {
     const { client, settings } = this.#context
     const tasks = this.#host.tasks()
     const { state } = tasks.host
-    const [isDue, evicts] = [this.#nowMs - this.#savedMs >= SAVE_INTERVAL_MS, this.#isCacheFull]
+    const isDue = this.#nowMs - this.#savedMs >= SAVE_INTERVAL_MS
+    const evicts = this.#isCacheFull
     state.purge()
     if (!isDue && !evicts && !state.isFull) return
     if (isDue) tasks.maintainCopies()

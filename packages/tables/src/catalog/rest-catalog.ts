@@ -12,7 +12,8 @@ import { TableError } from '../format/table-error.ts'
 import type { Catalog, TableVersion } from './catalog.ts'
 import type { Reply, RestClient } from './rest-client.ts'
 
-const [NOT_FOUND, CONFLICT] = [404, 409]
+const NOT_FOUND = 404
+const CONFLICT = 409
 /** It ends a listing whose catalog always names a next page. */
 const PAGES_MAX = 10_000
 

@@ -170,7 +170,8 @@ class Evolution {
     const indexes = named.length > 0 ? named : find(aliases).filter((index) => !isTaken(fields[index]!))
     const free = aliases.filter((alias) => !siblings.has(alias) && find([alias]).length === 0)
     for (const index of indexes) {
-      const [column, source] = [fields[index]!, this.#source(fields[index]!)]
+      const column = fields[index]!
+      const source = this.#source(fields[index]!)
       const known = namesOf(column)
       const isRenamed = named.length === 0 && !(this.#schemaId < source.namedBy!)
       source.fields = [...new Set([...(isRenamed ? [name] : []), ...known, name, ...free])]

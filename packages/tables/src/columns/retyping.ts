@@ -73,7 +73,8 @@ export function columnsAfterRollback(now: TableColumns, restored: StructType): T
   let { schema } = now
   const sources = new Map(now.sources)
   for (const first of new Set(now.sources.values().flatMap(({ lineage }) => (lineage ? [lineage.first] : [])))) {
-    const [current, earlier] = [lineageIn(now, first), lineageIn({ ...now, schema: restored }, first)]
+    const current = lineageIn(now, first)
+    const earlier = lineageIn({ ...now, schema: restored }, first)
     const [head, restoredHead] = [current[0], earlier[0]]
     if (head === undefined || restoredHead === undefined || head.id === restoredHead.id) continue
     const names = fieldNamesOf(head, now.sources)

@@ -250,7 +250,8 @@ function unscaledOf(value: Present, scale: number): bigint | undefined {
     /^(-?\d{1,999})(?:\.(\d{1,999}))?(?:e([+-]?\d+))?$/i.exec(String(value)) ?? []
   if (whole === undefined || Math.abs(Number(exponent)) > EXPONENT_MAX) return undefined
   const shift = scale - fraction.length + Number(exponent)
-  const [digits, factor] = [BigInt(whole + fraction), 10n ** BigInt(Math.abs(shift))]
+  const digits = BigInt(whole + fraction)
+  const factor = 10n ** BigInt(Math.abs(shift))
   if (shift >= 0) return digits * factor
   return digits % factor === 0n ? digits / factor : undefined
 }

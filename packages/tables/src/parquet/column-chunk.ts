@@ -50,7 +50,8 @@ export function valueCountIn(rows: readonly Row[], leaf: Leaf): number {
 
 /** Lists the values of a leaf with their definition and repetition levels, as in the Dremel paper. */
 function shredded(rows: readonly Row[], { path }: Leaf) {
-  let [maxDefinitionLevel, maxRepetitionLevel] = [0, 0]
+  let maxDefinitionLevel = 0
+  let maxRepetitionLevel = 0
   const steps = path.map(({ key, element: { repetition_type } }) => {
     const isRequired = repetition_type === 'REQUIRED'
     if (!isRequired) maxDefinitionLevel++

@@ -75,7 +75,8 @@ function sourceOf(pieces: readonly Buffer[], size: number): ObjectSource {
   return {
     size,
     async read(into, position) {
-      let [skipped, copied] = [position, 0]
+      let skipped = position
+      let copied = 0
       for (const piece of pieces) {
         if (skipped < piece.length && copied < into.length) copied += piece.copy(into, copied, skipped)
         skipped = Math.max(0, skipped - piece.length)

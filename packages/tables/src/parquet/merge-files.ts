@@ -133,7 +133,8 @@ function projection({ children }: SchemaTree, type: Type, derived?: DerivedColum
   }
   if (type.type === 'map') {
     const [key, value] = children[0]!.children
-    const [projectKey, projectValue] = [projection(key!, type.key), projection(value!, type.value, derived)]
+    const projectKey = projection(key!, type.key)
+    const projectValue = projection(value!, type.value, derived)
     return (map: { key_value: { key: never; value: unknown }[] }) =>
       map.key_value.map((entry) => ({ key: projectKey(entry.key), value: projected(entry.value, projectValue) }))
   }

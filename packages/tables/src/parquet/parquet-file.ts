@@ -41,7 +41,8 @@ export class ParquetFile {
   }
 
   addRowGroup(rows: readonly Row[]): void {
-    const [output, writer] = [this.#output, this.#writer]
+    const output = this.#output
+    const writer = this.#writer
     const start = output.offset
     const columns = this.#leaves.map((leaf) => {
       const chunk = writeChunk(output, { rows, leaf })
@@ -63,7 +64,8 @@ export class ParquetFile {
   finish(): { readonly pieces: readonly Buffer[]; readonly file: Omit<DataFile, 'path' | 'day'> } {
     void this.#writer.finish()
     const { pieces, offset: bytes } = this.#output
-    const [rows, columns] = [Number(this.#writer.num_rows), this.columns]
+    const rows = Number(this.#writer.num_rows)
+    const columns = this.columns
     return { pieces, file: { rows, bytes, columns, splitOffsets: this.#splitOffsets } }
   }
 

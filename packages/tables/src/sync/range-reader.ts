@@ -47,7 +47,8 @@ export class RangeReader {
     const deadlineMs = clock.monotonicMs() + durationMs
     let block = { records: [] as ConsumerRecord[], bytes: 0 }
     const days = new Set<number>()
-    let [retainedBytes, isComplete] = [0, true]
+    let retainedBytes = 0
+    let isComplete = true
     try {
       await using consumer = await this.#open(signal)
       for await (const batch of consumer.batches({ signal })) {

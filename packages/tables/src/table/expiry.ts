@@ -38,7 +38,8 @@ export function isCleaningDue(metadata: TableMetadata, nowMs: number): boolean {
 
 export function expiredIn(metadata: TableMetadata, nowMs: number): NonNullable<Change['expired']> {
   const byId = new Map(metadata.snapshots.map((one) => [one['snapshot-id'], one]))
-  const [kept, referenced] = [new Set<SnapshotId>(), new Set<SnapshotId>()]
+  const kept = new Set<SnapshotId>()
+  const referenced = new Set<SnapshotId>()
   const refs: string[] = []
   for (const [name, ref] of Object.entries(metadata.refs)) {
     const head = byId.get(ref['snapshot-id'])
@@ -69,7 +70,8 @@ export function expiredIn(metadata: TableMetadata, nowMs: number): NonNullable<C
 function retentionOf(metadata: TableMetadata, name: string): { countMin: number; countMax: number; ageMs: number } {
   const ref = metadata.refs[name]!
   const count = ref['min-snapshots-to-keep'] ?? numberProperty(metadata, 'history.expire.min-snapshots-to-keep') ?? 1
-  const [countMin, ageMs] = [Math.max(1, count), ageOf(metadata, ref)]
+  const countMin = Math.max(1, count)
+  const ageMs = ageOf(metadata, ref)
   if (name === 'main' && ageMs === undefined) return { countMin, countMax: SNAPSHOTS_MAX, ageMs: MAIN_AGE_MS }
   return { countMin, countMax: Number.POSITIVE_INFINITY, ageMs: ageMs ?? AGE_MS }
 }

@@ -51,7 +51,8 @@ export function plannedMerges(
     const limits = { bytesOf: (file: SmallFile) => file.bytes, bytesMax: targetBytes, countMax: MERGE_FILES_MAX }
     merges.push(...tiers.flatMap((tier) => packed(tier, limits)).filter((group) => group.length > 1))
   }
-  let [count, bytes] = [0, 0]
+  let count = 0
+  let bytes = 0
   return merges.filter((group) => {
     count += group.length
     bytes += group.reduce((sum, file) => sum + file.bytes, 0)

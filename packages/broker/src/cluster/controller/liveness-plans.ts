@@ -80,7 +80,8 @@ export function needsReconciling(before: MetadataImage, image: MetadataImage): b
   const ofBrokers = configKey('broker', '')
   if (LayeredMap.changedKeys(configs, image.configs).some((key) => key.startsWith(ofBrokers))) return true
   return LayeredMap.changedKeys(topicsById, image.topicsById).some((id) => {
-    const [known, topic] = [topicsById.get(id), image.topicsById.get(id)]
+    const known = topicsById.get(id)
+    const topic = image.topicsById.get(id)
     if (topic === undefined) return false
     if (known?.configs === topic.configs) {
       return topic.partitions.some(

@@ -58,7 +58,8 @@ export function tokenLimits({ tokens }: MetadataImage): LimitUse[] {
 
 /** Describes the limit that the user would exceed by creating another token, or returns null. */
 function tooManyOf({ tokens }: MetadataImage, requester: string, newRenewers: number): string | null {
-  let [count, renewers] = [0, newRenewers]
+  let count = 0
+  let renewers = newRenewers
   for (const token of tokens.values()) {
     if (token.requester !== requester) continue
     count++

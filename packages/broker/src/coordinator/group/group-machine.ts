@@ -377,7 +377,8 @@ export class GroupMachine implements Machine {
   }
 
   get #owner() {
-    const [groups, offsets] = [this.#groups.all, this.#offsets]
+    const groups = this.#groups.all
+    const offsets = this.#offsets
     return { groups, offsets, environment: this.#environment, staleRequests: this.#staleRequests }
   }
 }

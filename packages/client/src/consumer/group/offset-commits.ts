@@ -74,7 +74,8 @@ export class OffsetCommits {
     const canMerge = options.signal === undefined && options.timeoutMs === undefined
     if (canMerge && this.#waiting !== null) this.#waiting.push(call)
     else {
-      const [calls, losses] = [[call], this.#losses]
+      const calls = [call]
+      const losses = this.#losses
       this.#waiting = canMerge && this.#pendingCount > 0 ? calls : null
       this.#turn = this.#turn.then(async () => {
         if (this.#waiting === calls) this.#waiting = null

@@ -320,7 +320,8 @@ export class ShareSession {
   }
 
   #deliveriesIn(response: ResponseOf<typeof ShareFetch>, partitions: ReadonlyMap<string, SharedPartition>): Delivery[] {
-    const [deliveries, lock]: [Delivery[], Lock] = [[], this.#lockOf(response)]
+    const deliveries: Delivery[] = []
+    const lock = this.#lockOf(response)
     let errors = 0
     for (const { topicId, partitions: rows } of response.responses) {
       for (const row of rows) {
@@ -423,7 +424,8 @@ function nextWellFormed(found: SingleRecords, malformed: Buffer[]): ConsumerReco
 function dataBatches(bytes: Buffer): { readonly batches: Buffer[]; readonly endOffset: number } {
   const batches: Buffer[] = []
   let endOffset = 0
-  let [at, next] = [0, nextBatchAt(bytes, 0)]
+  let at = 0
+  let next = nextBatchAt(bytes, 0)
   while (next > 0) {
     const batch = bytes.subarray(at, next)
     if (!checkCrc(batch, 0)) return { batches, endOffset }

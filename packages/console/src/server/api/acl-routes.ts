@@ -75,7 +75,8 @@ export const ACL_ROUTES: readonly Route[] = [
 
 async function explain({ query }: ApiCall, { client }: ApiContext): Promise<AccessAnswer> {
   const names = (field: string): string[] => limited(query.getAll(field), field)
-  const [host, operation] = [query.get('host'), query.get('operation')]
+  const host = query.get('host')
+  const operation = query.get('operation')
   const question = accessQueryOf(query.get('principal') ?? undefined, {
     ...{ topic: names('topic'), group: names('group'), transactionalId: names('transactionalId') },
     ...{ cluster: query.get('cluster') === 'true', memberOf: names('memberOf') },
@@ -97,7 +98,8 @@ function decisionOf({ isAllowed: allowed, acls, ...rest }: AccessDecision): Deci
 }
 
 function entryOf({ principal, host, permission, operation, resourceType, resourceName, patternType }: Acl): AclEntry {
-  const [allow, prefixed] = [permission === 'allow', patternType === 'prefixed']
+  const allow = permission === 'allow'
+  const prefixed = patternType === 'prefixed'
   return { principal, host, allow, operation, resourceType, resourceName, prefixed }
 }
 

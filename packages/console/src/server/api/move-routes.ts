@@ -86,7 +86,9 @@ function movesOf(given: unknown): PartitionMove[] {
     throw new HttpError(413, `The console starts at most ${MOVES_MAX} moves: use ottla cluster balance or drain`)
   const moves = given.map((one): PartitionMove => {
     const move = objectOf(one)
-    const [partition, from, to] = [wholeIn(move, 'partition'), brokersIn(move, 'from'), brokersIn(move, 'to')]
+    const partition = wholeIn(move, 'partition')
+    const from = brokersIn(move, 'from')
+    const to = brokersIn(move, 'to')
     if (partition === undefined) throw new HttpError(400, 'A move needs a "partition"')
     if (from.length !== to.length) throw new HttpError(400, 'A move must not change the replication factor')
     return { topic: textIn(move, 'topic'), partition, from, to }

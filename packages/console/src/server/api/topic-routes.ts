@@ -40,7 +40,8 @@ export const TOPIC_ROUTES: readonly Route[] = [
     takes: 'NewTopic',
     handle: async ({ body }, { client }) => {
       const wanted = objectOf(body)
-      const [partitions, replicationFactor] = [wholeIn(wanted, 'partitions'), wholeIn(wanted, 'replicationFactor')]
+      const partitions = wholeIn(wanted, 'partitions')
+      const replicationFactor = wholeIn(wanted, 'replicationFactor')
       const topic = {
         name: textIn(wanted, 'name'),
         ...(partitions === undefined ? {} : { partitions }),
