@@ -148,6 +148,17 @@ describe('state', () => {
   }
 })
 
+test('reports the spread of an object literal, also in a test, and allows other spreads', () => {
+  const text = [
+    'f({ ...{ a, b }, c })',
+    'f({ a: { b, ...{ c: 1 } } })',
+    'f({ ...a, ...(b ? { b } : {}), ...(c && { c }) })',
+    'f({ ...{ a, b }[c] }, ...[{ a }])',
+  ].join('\n')
+  for (const path of ['packages/broker/src/a.ts', 'tests/a.test.ts'])
+    assert.deepEqual(broken(path, text), ['1 spread', '2 spread'])
+})
+
 describe('calls', () => {
   test('reports new Promise and new Date() in product code outside base', () => {
     const text = 'new Promise<void>(() => {})\nnew Date()\nPromise.resolve(new Date(0))'

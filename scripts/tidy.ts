@@ -1,7 +1,7 @@
 /**
- * Checks the rules of this project that Biome cannot: layers, module-level state, a few kinds of calls, and whether docs/reference is up to
- * date. Prints each finding as `file:line: rule: message`, with exit code 1. The comment `// tidy-ignore RULE: REASON` suppresses a rule for
- * the next line.
+ * Checks the rules of this project that Biome cannot: layers, module-level state, a few kinds of calls and spreads, and whether
+ * docs/reference is up to date. Prints each finding as `file:line: rule: message`, with exit code 1. The comment
+ * `// tidy-ignore RULE: REASON` suppresses a rule for the next line.
  */
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -9,6 +9,7 @@ import { referenceFindings } from './reference.ts'
 import { callFindings } from './tidy-calls.ts'
 import { layerFindings, packageTableFindings } from './tidy-layers.ts'
 import { type Finding, readProject, type SourceUnit } from './tidy-source.ts'
+import { spreadFindings } from './tidy-spreads.ts'
 import { stateFindings } from './tidy-state.ts'
 
 const SUPPRESSION = /^\s*\/\/ tidy-ignore (\w+): \S/
@@ -18,7 +19,7 @@ export function tidyFindings(units: readonly SourceUnit[]): Finding[] {
     const lines = units.find((unit) => unit.path === path)!.source.text.split('\n')
     return SUPPRESSION.exec(lines[line - 2] ?? '')?.[1] === rule
   }
-  return [layerFindings, stateFindings, callFindings]
+  return [layerFindings, stateFindings, callFindings, spreadFindings]
     .flatMap((rule) => rule(units))
     .filter((found) => !isSuppressed(found))
     .sort((left, right) => left.path.localeCompare(right.path) || left.line - right.line)

@@ -22,8 +22,13 @@ export class StreamsMember implements AsyncDisposable {
     const member = new StreamsMember(client, groupId)
     const changelog = { name: `${groupId}-store-changelog`, partitions: 0, replicationFactor: 0, topicConfigs: [] }
     const subtopology = {
-      ...{ subtopologyId: '0', sourceTopics: [topic], stateChangelogTopics: [changelog] },
-      ...{ sourceTopicRegex: [], repartitionSinkTopics: [], repartitionSourceTopics: [], copartitionGroups: [] },
+      subtopologyId: '0',
+      sourceTopics: [topic],
+      stateChangelogTopics: [changelog],
+      sourceTopicRegex: [],
+      repartitionSinkTopics: [],
+      repartitionSourceTopics: [],
+      copartitionGroups: [],
     }
     const topology = { epoch: 0, subtopologies: [subtopology] }
     let reply = await member.#beat({ ...NO_TASKS, topology, rebalanceTimeoutMs: HANG_MS, processId: 'p' })

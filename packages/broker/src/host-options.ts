@@ -101,7 +101,8 @@ function optionsOfSlot(
       ...options.settings,
       ...(!hasAddress && movedListeners(config.listeners, offset)),
       ...(cordoned !== '' && { [CORDONED]: cordoned }),
-      ...{ 'node.id': id, 'broker.id': id },
+      'node.id': id,
+      'broker.id': id,
     },
   }
 }

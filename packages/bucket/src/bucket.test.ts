@@ -77,7 +77,13 @@ async function filled({
   const listed = folder.manifest!.segments
   const recover = async () => recoverPartition(access, await readPartition(access, topicPartition))
   return {
-    ...{ ...opened, store, access, topicPartition, folder, listed, recover },
+    ...opened,
+    store,
+    access,
+    topicPartition,
+    folder,
+    listed,
+    recover,
     manifestKey: `${folder.prefix}manifest.ndjson`,
     keyOf: (index: number) => folder.prefix + listed[index]!.name,
     content: (key: string) => objectPart(access, { key, position: 0, bytes: 1_000_000 }),

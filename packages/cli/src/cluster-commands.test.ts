@@ -25,8 +25,13 @@ async function threeMachines() {
   const start = async (id: number) => {
     const host = id === 1 ? 'own' : `host-${id}`
     const ports = {
-      ...{ clock: time, timers: time, random: seededRandom(++starts), logger: new MemoryLogger() },
-      ...{ network: network.join(host), bootId: () => host, openStore: async () => new StoreView(store) },
+      clock: time,
+      timers: time,
+      random: seededRandom(++starts),
+      logger: new MemoryLogger(),
+      network: network.join(host),
+      bootId: () => host,
+      openStore: async () => new StoreView(store),
     }
     const settings = { 'node.id': `${id}` }
     brokers.set(id, await time.until(Broker.start({ storage: 'memory', host, port: 9092, settings, ports })))
@@ -40,7 +45,12 @@ async function threeMachines() {
     return text
   }
   return {
-    ...{ time, network, start, stop, run, ottla },
+    time,
+    network,
+    start,
+    stop,
+    run,
+    ottla,
     apply(topics: string) {
       files.replaceFile('/cluster.yaml', Buffer.from(`topics: [${topics}]`))
       return ottla('apply /cluster.yaml --prune settings --execute')

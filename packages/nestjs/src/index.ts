@@ -51,12 +51,27 @@ export interface OttlaTransportOptions extends NestOptions {
 }
 
 const TRANSPORT_NAMES: Record<keyof OttlaTransportOptions, boolean> = {
-  ...{ postfixId: true, client: true, consumer: true, run: true, subscribe: true, producer: true, send: true },
-  ...{ serializer: true, deserializer: true, parser: true, producerOnlyMode: true, gracePeriod: true, ottla: true },
+  postfixId: true,
+  client: true,
+  consumer: true,
+  run: true,
+  subscribe: true,
+  producer: true,
+  send: true,
+  serializer: true,
+  deserializer: true,
+  parser: true,
+  producerOnlyMode: true,
+  gracePeriod: true,
+  ottla: true,
 }
 const OTTLA_NAMES: Record<keyof OttlaOptions, boolean> = {
-  ...{ client: true, consumer: true, producer: true },
-  ...{ attempts: true, backoff: true, deadLetters: true },
+  client: true,
+  consumer: true,
+  producer: true,
+  attempts: true,
+  backoff: true,
+  deadLetters: true,
 }
 const RUN_NAMES = { autoCommit: true, autoCommitInterval: true, partitionsConsumedConcurrently: true }
 

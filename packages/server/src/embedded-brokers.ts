@@ -9,12 +9,30 @@ import { EmbeddedServices } from './embedded-services.ts'
 import { closedRegistryWarning } from './host/closed-registry.ts'
 
 const NAMES: Record<keyof StartOptions, boolean> = {
-  ...{ storage: true, host: true, port: true, advertise: true, dataDirectory: true, settings: true, files: true },
-  ...{ http: true, addScram: true, signal: true },
+  storage: true,
+  host: true,
+  port: true,
+  advertise: true,
+  dataDirectory: true,
+  settings: true,
+  files: true,
+  http: true,
+  addScram: true,
+  signal: true,
   // These options are internal, so a warning does not suggest them.
-  ...{ services: false, foreignSettings: false, onHold: false, ports: false, warnsOfNewCluster: false },
-  ...{ adminPages: false, isShuttingDown: false, onShutdownStep: false, newNodeIds: false, retirement: false },
-  ...{ onListeners: false, initialTopics: false, defaultSettings: false },
+  services: false,
+  foreignSettings: false,
+  onHold: false,
+  ports: false,
+  warnsOfNewCluster: false,
+  adminPages: false,
+  isShuttingDown: false,
+  onShutdownStep: false,
+  newNodeIds: false,
+  retirement: false,
+  onListeners: false,
+  initialTopics: false,
+  defaultSettings: false,
 }
 const HTTP_NAMES = { host: true, port: true, tls: true, console: false }
 

@@ -392,7 +392,10 @@ function clientForCaller(
       url: url.pathname + url.search,
       headers: { ...headers, ...(login && { authorization: authorizationOf(login) }) },
       body: new TextEncoder().encode(body),
-      ...{ isLocal, isFromService: true, ...(listener && { listener }), ...(caller && { caller }) },
+      isLocal,
+      isFromService: true,
+      ...(listener && { listener }),
+      ...(caller && { caller }),
     }
     const done = new AbortController()
     try {

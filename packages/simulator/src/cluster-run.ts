@@ -118,16 +118,14 @@ class ClusterRun {
     }
     trial.log(`${brokers} brokers, min.insync.replicas=${minInSyncReplicas}, loads: ${[...loads].join(', ')}`)
     return SimulatedCluster.start({
-      ...{
-        seed: trial.seed,
-        trial,
-        brokers,
-        settings,
-        hasJournal,
-        journalLimits,
-        twoDirectories,
-        ...(lie !== undefined && { lie }),
-      },
+      seed: trial.seed,
+      trial,
+      brokers,
+      settings,
+      hasJournal,
+      journalLimits,
+      twoDirectories,
+      ...(lie !== undefined && { lie }),
       brokerSettings: RACKS.map((rack) => ({ 'broker.rack': rack })),
       pace: paceOf(trial.seed, farBroker === null ? null : `broker-${farBroker}`),
     })

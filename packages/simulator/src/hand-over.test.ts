@@ -30,7 +30,13 @@ async function fixture({
   await put('a', 'sole')
   await time.run(1000)
   return {
-    ...{ cluster, time, client, id, others, create, put },
+    cluster,
+    time,
+    client,
+    id,
+    others,
+    create,
+    put,
     read: (topic = 't') => time.until(readValues(client, topic)),
     state: (topic = 't') => cluster.image.topicsByName.get(topic)!.partitions[0]!,
     /** Leaves too little space for a leader, but enough for a follower. */

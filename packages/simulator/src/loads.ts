@@ -341,7 +341,11 @@ function newestValues(stage: Stage): Workload {
   const topicPartition = NEWEST_PARTITION
   const leaderId = (): number => stage.leaderOf(topicPartition)
   return new NewestValues({
-    ...{ ...stage, topicPartition, writer, reader, leaderId },
+    ...stage,
+    topicPartition,
+    writer,
+    reader,
+    leaderId,
     leadership: () => stage.leadershipOf(topicPartition),
     stored: () => (leaderId() < 0 ? new Set() : storedOffsets(cluster.disk(leaderId()), topicPartition)),
     replicas: () =>

@@ -23,8 +23,17 @@ test('shrinks a failing case, adds it to the regression list, and prints a repla
   writeFileSync(regressionsPath, '{"focus":"log","seed":1}')
   const printed: string[] = []
   const isClean = await fuzz({
-    ...{ focuses: ['replication'], common: { plant: BUG }, from: 1, durationMs: Infinity, runsMax: 20, jobs: 1 },
-    ...{ isFirst: true, isDryRun: false, showsCoverage: false, regressionsPath, print: (line) => printed.push(line) },
+    focuses: ['replication'],
+    common: { plant: BUG },
+    from: 1,
+    durationMs: Infinity,
+    runsMax: 20,
+    jobs: 1,
+    isFirst: true,
+    isDryRun: false,
+    showsCoverage: false,
+    regressionsPath,
+    print: (line) => printed.push(line),
   })
   assert.equal(isClean, false)
   const [, added, ...more] = regressions(readFileSync(regressionsPath, 'utf8'))

@@ -33,7 +33,13 @@ export function stageOf(parts: StageParts) {
   const { time, network, clients } = cluster
   return {
     ...parts,
-    ...{ time, network, clients, seed: trial.seed, events: trial, log: trial.log, client: first },
+    time,
+    network,
+    clients,
+    seed: trial.seed,
+    events: trial,
+    log: trial.log,
+    client: first,
     brokers: cluster.ids,
     nowMs: (): number => time.monotonicMs(),
     controllerId: (): number => cluster.image.controllerId,

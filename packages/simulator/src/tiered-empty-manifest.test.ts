@@ -27,7 +27,9 @@ async function emptied(replicas = [2]) {
   await deleteBelow(3)
   const manifest = await time.until(bucket.copy(prefix + MANIFEST_NAME))
   return {
-    ...{ ...w, upload, deleteBelow },
+    ...w,
+    upload,
+    deleteBelow,
     rollBack: () => time.until(bucket.write(manifest)),
     lose: async (name: string) => time.until(bucket.delete(await time.until(bucket.keys(prefix + name)))),
     async restart(whileStopped: () => unknown): Promise<void> {

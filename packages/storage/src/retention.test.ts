@@ -159,8 +159,10 @@ test('the age of a segment with future timestamps is based on its roll time, eve
   const [past, aheadMs] = [NOW_MS - 5000, NOW_MS + 1e12]
   const times = (rows: readonly (readonly [createdMs: number, retentionTimeMs: number])[]): (number | null)[] => {
     const segments = rows.map(([createdMs, retentionTimeMs], at) => ({
-      ...{ baseOffset: at * 10, bytes: 5 },
-      ...{ createdMs, retentionTimeMs },
+      baseOffset: at * 10,
+      bytes: 5,
+      createdMs,
+      retentionTimeMs,
     }))
     return datedByClosing(segments, NOW_MS).map(({ retentionTimeMs }) => retentionTimeMs)
   }

@@ -35,7 +35,13 @@ async function open() {
   await untilIdle()
   const owned = stack.move()
   return {
-    ...{ server, schema, proxy, holder, holderTime, observer, time },
+    server,
+    schema,
+    proxy,
+    holder,
+    holderTime,
+    observer,
+    time,
     renewal: `SELECT ${schema}.ottla_request(jsonb_build_object('op', 'renew', 'lease', id)) FROM ${schema}.ottla_leases`,
     /** Lets this much time pass for the observer. */
     async observe(forMs: number): Promise<void> {

@@ -169,8 +169,11 @@ test('no plan, status or dry run writes anything', await needs('postgresql'), as
   const [files, kept] = [stack.use(new TempDirectory('looks')), stack.use(new TempDirectory('looked-at'))]
   mkdirSync(kept.of('bucket'))
   const places = {
-    ...{ FILES: files.path, DATA: kept.of('data'), BUCKET: `file://${kept.of('bucket')}` },
-    ...{ STORE: postgresUrl(server.address, schema), EMPTY_STORE: postgresUrl(server.address, empty) },
+    FILES: files.path,
+    DATA: kept.of('data'),
+    BUCKET: `file://${kept.of('bucket')}`,
+    STORE: postgresUrl(server.address, schema),
+    EMPTY_STORE: postgresUrl(server.address, empty),
   }
   const settings = [
     ...[`metadata.store=${places.STORE}`, `object.store=${places.BUCKET}`, 'remote.log.storage.system.enable=true'],

@@ -10,8 +10,13 @@ try {
   await faultApplication({ isExtended: version === 'extended' }).app.run({
     // The old version can take over again during the rollout. No output depends on this state.
     acceptStaleState: ['ids'],
-    ...{ kafka, stateDirectory, signal: stop.signal },
-    ...{ standbys: 1, sessionTimeoutMs: 3_000, transactionTimeoutMs: 5_000, cacheBytesMax: 100_000 },
+    kafka,
+    stateDirectory,
+    signal: stop.signal,
+    standbys: 1,
+    sessionTimeoutMs: 3_000,
+    transactionTimeoutMs: 5_000,
+    cacheBytesMax: 100_000,
     onEvent: ({ type }) => console.log(type),
   })
 } catch (error) {

@@ -72,8 +72,20 @@ export function auditTasks(started: () => SecuredConsole): void {
   test('gaps, brokers that do not record, and an unfinished search are visible', async () => {
     const page = await started().open('admin', '/access?tab=explain', { locale: 'zh-CN' })
     const gap = {
-      ...{ id: 'run:1', offset: 9, timeMs: 2_000, sinceMs: 1_000, kind: 'gap', operation: 'Gap', broker: 'broker-1' },
-      ...{ user: null, groups: [], address: null, resource: null, status: 'Failure', code: 'EVENTS_LOST', count: 12 },
+      id: 'run:1',
+      offset: 9,
+      timeMs: 2_000,
+      sinceMs: 1_000,
+      kind: 'gap',
+      operation: 'Gap',
+      broker: 'broker-1',
+      user: null,
+      groups: [],
+      address: null,
+      resource: null,
+      status: 'Failure',
+      code: 'EVENTS_LOST',
+      count: 12,
     }
     await page.route(/api\/v1\/audit/, async (route) => {
       const events = route.request().url().includes('before=9') ? [] : [gap]

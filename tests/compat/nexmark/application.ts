@@ -36,8 +36,11 @@ if (query === 'state') {
 
 await using kafka = new Kafka({ brokers })
 const running = await app.start({
-  ...{ kafka, stateDirectory, commitIntervalMs: Number(commitIntervalMs) },
-  ...{ standbys: query === 'state' ? 1 : 0, sessionTimeoutMs: 6_000 },
+  kafka,
+  stateDirectory,
+  commitIntervalMs: Number(commitIntervalMs),
+  standbys: query === 'state' ? 1 : 0,
+  sessionTimeoutMs: 6_000,
 })
 if (query === 'state') setInterval(() => console.log(roleOf(running.metrics())), 500).unref()
 await running.closed

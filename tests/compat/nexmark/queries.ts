@@ -80,7 +80,8 @@ function q8(events: Events): Results {
   const { persons, rest: auctions } = entries.branch({ persons: ({ name }) => name !== null })
   return persons
     .join('openings', auctions, {
-      ...{ within: WINDOW_MS, ...NO_GRACE },
+      within: WINDOW_MS,
+      ...NO_GRACE,
       combine: (person, auction) => (person.window === auction.window ? person.name! : ''),
     })
     .filter((name) => name !== '')

@@ -36,8 +36,13 @@ function realmOf(consoleUrl: string, standaloneUrl: string): object {
   const client = JSON.parse(manualBlock('json').replaceAll('https://kafka.example.com', consoleUrl))
   const { protocolMappers } = client
   const people = Object.entries(PEOPLE).map(([username, groups]) => ({
-    ...{ id: username, username, groups, enabled: true, email: `${username}@example.com` },
-    ...{ firstName: username[0]!.toUpperCase() + username.slice(1), lastName: 'Example' },
+    id: username,
+    username,
+    groups,
+    enabled: true,
+    email: `${username}@example.com`,
+    firstName: username[0]!.toUpperCase() + username.slice(1),
+    lastName: 'Example',
     credentials: [{ type: 'password', value: PASSWORD }],
   }))
   const billing = { username: 'service-account-billing', serviceAccountClientId: 'billing', groups: ['payments'] }

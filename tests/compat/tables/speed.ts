@@ -49,13 +49,13 @@ function batchesOf(count: number): Buffer[] {
     const builder = new BatchBuilder({ codec: 'zstd' })
     for (let id = batch * BATCH_RECORDS; id < (batch + 1) * BATCH_RECORDS; id++) {
       const order = {
-        ...{
-          id,
-          customer: `customer-${below(1e6)}`,
-          country: ['DE', 'FR', 'JP', 'US'][below(4)],
-          paid: below(2) === 0,
-        },
-        ...{ status: WORDS[below(5)], total: below(1e5) + 0.25, created: new Date(startMs + id).toISOString() },
+        id,
+        customer: `customer-${below(1e6)}`,
+        country: ['DE', 'FR', 'JP', 'US'][below(4)],
+        paid: below(2) === 0,
+        status: WORDS[below(5)],
+        total: below(1e5) + 0.25,
+        created: new Date(startMs + id).toISOString(),
         address: {
           street: `${below(500)} ${WORDS[below(WORDS.length)]} street`,
           city: `city-${below(300)}`,
@@ -116,30 +116,27 @@ async function sinkCommand(
   { bootstrap, folder }: { bootstrap: string; folder: string },
 ): Promise<string[]> {
   const worker = {
-    ...{
-      'bootstrap.servers': bootstrap,
-      listeners: `http://127.0.0.1:${await reservePort()}`,
-      'plugin.discovery': 'service_load',
-    },
-    ...{ 'offset.storage.file.filename': `${folder}/offsets`, 'value.converter.schemas.enable': false },
+    'bootstrap.servers': bootstrap,
+    listeners: `http://127.0.0.1:${await reservePort()}`,
+    'plugin.discovery': 'service_load',
+    'offset.storage.file.filename': `${folder}/offsets`,
+    'value.converter.schemas.enable': false,
     'key.converter': 'org.apache.kafka.connect.storage.StringConverter',
     'value.converter': 'org.apache.kafka.connect.json.JsonConverter',
     'consumer.isolation.level': 'read_committed',
   }
   const connector = {
-    ...{
-      name: topic,
-      topics: topic,
-      'tasks.max': 1,
-      'connector.class': 'org.apache.iceberg.connect.IcebergSinkConnector',
-    },
-    ...{
-      'iceberg.catalog.type': 'hadoop',
-      'iceberg.catalog.warehouse': `file://${folder}`,
-      'iceberg.tables': `lake.${topic}`,
-    },
-    ...{ 'iceberg.tables.auto-create-enabled': true, 'iceberg.tables.evolve-schema-enabled': true },
-    ...{ 'iceberg.control.topic': `${topic}-control`, 'iceberg.control.commit.interval-ms': COMMIT_MS },
+    name: topic,
+    topics: topic,
+    'tasks.max': 1,
+    'connector.class': 'org.apache.iceberg.connect.IcebergSinkConnector',
+    'iceberg.catalog.type': 'hadoop',
+    'iceberg.catalog.warehouse': `file://${folder}`,
+    'iceberg.tables': `lake.${topic}`,
+    'iceberg.tables.auto-create-enabled': true,
+    'iceberg.tables.evolve-schema-enabled': true,
+    'iceberg.control.topic': `${topic}-control`,
+    'iceberg.control.commit.interval-ms': COMMIT_MS,
   }
   const files = Object.entries({ worker, connector }).map(([name, settings]) => {
     writeFileSync(

@@ -71,9 +71,12 @@ export async function startOttla(ca: CertificateAuthority): Promise<Cluster> {
     const directories = directoriesOf(directory.of(`data-${id}`))
     const listeners = `PLAINTEXT://127.0.0.1:${plaintextPort},SECURED://127.0.0.1:${securedPort}`
     const settings = {
-      ...{ ...securedSettings(id, keyStore), ...SETTINGS },
-      ...{ listeners, 'advertised.listeners': listeners },
-      ...{ 'log.dirs': directories.join(), 'metadata.store': `etcd://${etcd.address}/tools` },
+      ...securedSettings(id, keyStore),
+      ...SETTINGS,
+      listeners,
+      'advertised.listeners': listeners,
+      'log.dirs': directories.join(),
+      'metadata.store': `etcd://${etcd.address}/tools`,
     }
     const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}`)
     const broker = stack.use(BrokerProcess.of([OTTLA, 'start', directory.write(`${id}.properties`, lines)]))

@@ -76,8 +76,12 @@ function workerSettings({ bootstrap, replicas, port }: TrialPlace & { readonly p
 
 async function configure(rest: string, file: string): Promise<void> {
   const config = {
-    ...{ 'connector.class': 'FileLines', 'tasks.max': '1', 'transaction.boundary': 'poll' },
-    ...{ file, topic: TOPIC, 'lines.max': String(LINES_PER_POLL) },
+    'connector.class': 'FileLines',
+    'tasks.max': '1',
+    'transaction.boundary': 'poll',
+    file,
+    topic: TOPIC,
+    'lines.max': String(LINES_PER_POLL),
   }
   const request = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: JSON.stringify(config) }
   const check = async () => {

@@ -20,8 +20,15 @@ await using producer = new Producer(client, {
   deliveryTimeoutMs: DELIVERY_MS,
 })
 await using consumer = await GroupConsumer.join(client, {
-  ...{ group: name, topics: [source], from: 'beginning', autoCommit: false, isolation: 'read_committed' },
-  ...{ groupInstanceId: name, protocol: 'classic', sessionTimeoutMs: 6_000, heartbeatIntervalMs: 500 },
+  group: name,
+  topics: [source],
+  from: 'beginning',
+  autoCommit: false,
+  isolation: 'read_committed',
+  groupInstanceId: name,
+  protocol: 'classic',
+  sessionTimeoutMs: 6_000,
+  heartbeatIntervalMs: 500,
   partitionBytesMax: BATCH_BYTES_MAX,
   fetchWaitMs: 50,
 })

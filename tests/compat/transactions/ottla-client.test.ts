@@ -96,7 +96,11 @@ for (const [name, version] of [
     let [copied, failures] = [0, 0]
     await using producer = new Producer(client, { transactionalId: group })
     await using consumer = await GroupConsumer.join(client, {
-      ...{ group, topics: [from], from: 'beginning', autoCommit: false, isolation: 'read_committed' },
+      group,
+      topics: [from],
+      from: 'beginning',
+      autoCommit: false,
+      isolation: 'read_committed',
       partitionBytesMax: 500,
     })
     while (copied < RECORDS) {

@@ -39,7 +39,9 @@ export class Reading {
   async #read(client: Client, topic: string): Promise<void> {
     const assignments = this.values.map((_, partition) => ({ topic, partition, from: 'beginning' }) as const)
     await using consumer = await AssignedConsumer.open(client, {
-      ...{ assignments, isolation: 'read_committed', fetchWaitMs: 100 },
+      assignments,
+      isolation: 'read_committed',
+      fetchWaitMs: 100,
     })
     for await (const { partition, value } of consumer.records()) this.values[partition]!.push(String(value))
   }

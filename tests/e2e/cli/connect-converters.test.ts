@@ -87,14 +87,14 @@ test('the client converts the logical types of JsonSchemaConverter on request, i
   const format = registry.json('latest', { connectTypes: true })
   const value = await format.decode(stored, part)
   const after = {
-    ...{ due: '2026-05-01', seen: ['2026-05-01T12:00:00.123456', null], placed: '2026-05-01T10:00:00Z' },
-    ...{
-      paid: new Date(1_777_636_800_123),
-      price: '12.50',
-      tax: '0.10',
-      total: '123.456',
-      photo: Buffer.from([1, 255]),
-    },
+    due: '2026-05-01',
+    seen: ['2026-05-01T12:00:00.123456', null],
+    placed: '2026-05-01T10:00:00Z',
+    paid: new Date(1_777_636_800_123),
+    price: '12.50',
+    tax: '0.10',
+    total: '123.456',
+    photo: Buffer.from([1, 255]),
   }
   assert.deepEqual(value, { before: null, after, ts_ns: 1_777_636_800_123_456_789n })
   assert.deepEqual(await format.encode(value, part), stored)

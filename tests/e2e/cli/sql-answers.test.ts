@@ -36,9 +36,16 @@ const requestObject = async ({ path }: { path: string }) => {
   return format.registered
 }
 const session = await SqlSession.open({
-  ...{ client, registry: { isAssumed: false, advice: '', requestObject }, memory: '1GB', narrows: true },
-  ...{ allowsMissing: false, isStrict: false, infersFromPart: false, keepsNanos: false },
-  ...{ onProgress: () => {}, onNotice: () => {} },
+  client,
+  registry: { isAssumed: false, advice: '', requestObject },
+  memory: '1GB',
+  narrows: true,
+  allowsMissing: false,
+  isStrict: false,
+  infersFromPart: false,
+  keepsNanos: false,
+  onProgress: () => {},
+  onNotice: () => {},
 })
 after(async () => {
   session[Symbol.dispose]()

@@ -97,8 +97,11 @@ function follow(args: string) {
     return null
   }
   const context = {
-    ...{ streams: fakeStreams({ write, writeError: write }), clock: systemClock, disk: new MemoryDisk() },
-    ...{ signal: stopping.signal, openClient: (bootstrap: string) => openClient({ bootstrap }) },
+    streams: fakeStreams({ write, writeError: write }),
+    clock: systemClock,
+    disk: new MemoryDisk(),
+    signal: stopping.signal,
+    openClient: (bootstrap: string) => openClient({ bootstrap }),
   }
   const options = [
     ...WAREHOUSE,
@@ -144,7 +147,13 @@ test('copies each record once, continues from the table, and reports its lag and
 
 test('DuckDB finds the types and values in the table that ottla sql finds in the topic', async () => {
   const types = {
-    ...{ b: 'boolean', i: 'int', l: 'long', f: 'float', d: 'double', s: 'string', y: 'bytes' },
+    b: 'boolean',
+    i: 'int',
+    l: 'long',
+    f: 'float',
+    d: 'double',
+    s: 'string',
+    y: 'bytes',
     money: { type: 'bytes', logicalType: 'decimal', precision: 20, scale: 2 },
     day: { type: 'int', logicalType: 'date' },
     local: { type: 'long', logicalType: 'local-timestamp-micros' },
@@ -160,18 +169,18 @@ test('DuckDB finds the types and values in the table that ottla sql finds in the
   const schema = 'syntax = "proto3"; message M { uint32 u = 1; repeated M children = 2; map<int32, string> m = 3; }'
   const topics = {
     avro: avro({
-      ...{
-        b: true,
-        i: -1,
-        l: 2n ** 63n - 1n,
-        f: 0.5,
-        d: Number.NaN,
-        s: '日本😀',
-        y: Buffer.of(0, 255),
-        money: '-0.01',
-      },
-      ...{ day: '1900-01-01', local: '2026-05-01T00:00:00.000001' },
-      ...{ instant: '1969-12-31T23:59:59.999999Z', m: { a: [1, null], b: [] } },
+      b: true,
+      i: -1,
+      l: 2n ** 63n - 1n,
+      f: 0.5,
+      d: Number.NaN,
+      s: '日本😀',
+      y: Buffer.of(0, 255),
+      money: '-0.01',
+      day: '1900-01-01',
+      local: '2026-05-01T00:00:00.000001',
+      instant: '1969-12-31T23:59:59.999999Z',
+      m: { a: [1, null], b: [] },
     }),
     proto: encoderOf(registry, { subject: 'proto-value', type: 'PROTOBUF', schema })({ u: 2 ** 32 - 1, m: { 1: 'a' } }),
     json: '{"a":{"b":[{"c":1.5}]},"big":9007199254740993,"exact":0.12345678901234567891,"t":true}',

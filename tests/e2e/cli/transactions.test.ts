@@ -228,8 +228,12 @@ test('transaction commands reject invalid arguments and unknown brokers, topics 
 
 /** An open transaction in `t-0` that is an hour old. */
 const PRODUCER = {
-  ...{ producerId: 3, producerEpoch: 0, lastSequence: 0, coordinatorEpoch: -1 },
-  ...{ lastTimestamp: 0, currentTxnStartOffset: 5 },
+  producerId: 3,
+  producerEpoch: 0,
+  lastSequence: 0,
+  coordinatorEpoch: -1,
+  lastTimestamp: 0,
+  currentTxnStartOffset: 5,
 }
 
 test('does not report a transaction as definitely hanging while a coordinator is unavailable', async () => {

@@ -43,7 +43,11 @@ class Cluster {
     let isKilled = false
     const never = new Promise<never>(() => {})
     const trail = new AuditTrail({
-      ...{ brokerId, incarnation, clock: this.time, timers: this.time, random: this.#random },
+      brokerId,
+      incarnation,
+      clock: this.time,
+      timers: this.time,
+      random: this.#random,
       ...(bytesMax && { bytesMax }),
       logger: this.health.observing(new MemoryLogger()),
       image: () => ({ clusterId: 'c' }) as MetadataImage,

@@ -59,7 +59,10 @@ export function explainAccess({ authorizer }: Pick<BrokerParts, 'authorizer'>): 
   return serve(ExplainAccess, handle, (_, { code, message }) => ({
     errorCode: code,
     errorMessage: message,
-    ...{ principal: '', groups: null, host: '', decisions: [] },
+    principal: '',
+    groups: null,
+    host: '',
+    decisions: [],
   }))
 }
 

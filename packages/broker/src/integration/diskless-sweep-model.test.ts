@@ -180,7 +180,11 @@ function sweepOf(model: PartitionModel): ObjectSweep {
     return true
   }
   return new ObjectSweep({
-    ...{ store, image, brokerId: OWN, clock: new FakeTime(), logger: new MemoryLogger() },
+    store,
+    image,
+    brokerId: OWN,
+    clock: new FakeTime(),
+    logger: new MemoryLogger(),
     deleted: new DeletedObjects({ store, clusterId: () => 'c' }),
     writer: () => writer,
     isController: () => false,

@@ -28,7 +28,10 @@ for (const lost of [1, 2]) {
     const keys = (await objects.list('')).map(({ key }) => key)
     const key = keys.find((one) => one.endsWith(MANIFEST_NAME))!
     const manifests = new ManifestObjects({
-      ...{ store: objects, random: seededRandom(1), timers: time, segmentsPerPage: () => Infinity },
+      store: objects,
+      random: seededRandom(1),
+      timers: time,
+      segmentsPerPage: () => Infinity,
       keyOf: (name) => key.replace(MANIFEST_NAME, name),
     })
     const { manifest, version } = (await manifests.read([]))!

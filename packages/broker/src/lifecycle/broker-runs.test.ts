@@ -50,7 +50,12 @@ async function start(open: Open | null = null, http?: { host: string; port: numb
       ...(http && { http }),
       settings: { listeners: 'PLAINTEXT://localhost:9092', 'metadata.store': 'etcd://etcd/ottla', 'node.id': '1' },
       ports: {
-        ...{ clock: time, timers: time, random: seededRandom(1), disk: new MemoryDisk(), logger, network },
+        clock: time,
+        timers: time,
+        random: seededRandom(1),
+        disk: new MemoryDisk(),
+        logger,
+        network,
         openStore: async (_directory, _config, purpose) => {
           state.purposes.push(purpose)
           return (await state.open?.()) ?? view()

@@ -50,10 +50,18 @@ async function clone({ brokers = [1, 2, 3], stored = {}, settings }: Given = {})
   }
   const stop = new AbortController()
   const starting = Broker.start({
-    ...{ storage: 'memory', dataDirectory: '/data', signal: stop.signal, onHold: held.resolve },
+    storage: 'memory',
+    dataDirectory: '/data',
+    signal: stop.signal,
+    onHold: held.resolve,
     settings: { listeners: 'PLAINTEXT://staging:0', 'metadata.store': 'etcd://me:secret@etcd/otla', ...settings },
     ports: {
-      ...{ clock: time, timers: time, random: seededRandom(1), disk, logger, network: { ...own, connect } },
+      clock: time,
+      timers: time,
+      random: seededRandom(1),
+      disk,
+      logger,
+      network: { ...own, connect },
       openStore: async () => Object.assign(new StoreView(store), { isExternal: true }),
     },
   })

@@ -33,7 +33,12 @@ async function fixture(random?: Random) {
   const pieces: Buffer[] = []
   client.handlers = { onData: (bytes) => pieces.push(Buffer.from(bytes)), onClose: () => events.push('closed') }
   const range = (position = 0, length = CONTENT.length): FileRange & { revocation: string | null } => ({
-    ...{ file, position, length, cachedMs: Number.NEGATIVE_INFINITY, revocation: null, onRevoked: null },
+    file,
+    position,
+    length,
+    cachedMs: Number.NEGATIVE_INFINITY,
+    revocation: null,
+    onRevoked: null,
     readEvicted: async (into, at) => void (await file.read(into, at)),
     failed: (error) => events.push(`failed: ${(error as DiskError).code}`),
   })

@@ -215,7 +215,7 @@ async function reopened(options: Options) {
     parts.append(log, { count: 2, leaderEpoch: Math.min(count, options.image?.leaderEpoch ?? 0) })
   await parts.finished(log[Symbol.asyncDispose]())
   const cluster = { lowerCheckpoints: async () => {}, logStartMoved: () => {}, ...options.cluster }
-  return PartitionFixture.open({ ...{ log: { ...parts.options, logStartOffset: 4 } }, parts, ...options, cluster })
+  return PartitionFixture.open({ log: { ...parts.options, logStartOffset: 4 }, parts, ...options, cluster })
 }
 
 /** An object store that records what the partition asks of it. */
@@ -562,7 +562,7 @@ test('a transaction that was open before a restart still holds back the last sta
     recoveryPoint: 2,
     remembered: before.partition.log.summary,
   }
-  const { partition } = await PartitionFixture.open({ ...{ log }, parts: before.parts })
+  const { partition } = await PartitionFixture.open({ log, parts: before.parts })
   assert.equal(partition.knownStableOffset, 2, 'the producer state is not read until it is needed')
   assert.deepEqual([partition.highWatermark, partition.lastStableOffset], [2, 1])
 })

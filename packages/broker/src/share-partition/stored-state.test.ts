@@ -38,7 +38,10 @@ function reading(stored: Stored, { logStartOffset = 10, found = null, initialize
   }
   const endOffsetFor = (epoch: number) => (EPOCH_ENDS.has(epoch) ? { endOffset: EPOCH_ENDS.get(epoch) } : null)
   const partition = {
-    ...{ logStartOffset, highWatermark: 55, logEndOffset: 60, log: { leaderEpochs: { endOffsetFor } } },
+    logStartOffset,
+    highWatermark: 55,
+    logEndOffset: 60,
+    log: { leaderEpochs: { endOffsetFor } },
     storage: { timestamps: { offsetForTimestamp } },
     reads: { failed: ({ message }: Error) => effects.push(message) },
   }

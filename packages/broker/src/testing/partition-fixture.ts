@@ -27,7 +27,7 @@ export interface Produced {
   outcome: string
 }
 
-interface PartitionFixtureOptions extends Partial<Omit<PartitionOptions, 'ports' | 'log'>> {
+interface PartitionFixtureOptions extends Partial<Omit<PartitionOptions, 'ports'>> {
   readonly settings?: Partial<LogSettings>
   readonly parts?: LogFixture
   /** The log's directory. Fixtures that share their dependencies must use different directories. */

@@ -20,14 +20,23 @@ export function remotePartsOn(
   const image = { clusterId: 'cluster', features }
   const diskless = (): never => assert.fail('No topic is diskless')
   return makeRemoteParts({
-    ...{ store, claimStore: store, isForeign: () => false, clock, timers, logger, openSegments },
+    store,
+    claimStore: store,
+    isForeign: () => false,
+    clock,
+    timers,
+    logger,
+    openSegments,
     random: seededRandom(seed),
     cacheBytesMax: 8_000_000,
     config: () => CONFIG,
     image: () => image,
     shared: {
       chunk: (key, range) => store.get(key, range),
-      ...{ read: diskless, isCached: diskless, dropCache: diskless, deleted: { emptied: diskless } },
+      read: diskless,
+      isCached: diskless,
+      dropCache: diskless,
+      deleted: { emptied: diskless },
     },
     runSoon: () => {},
     advanceLogStart: () => assert.fail('Nothing expires'),

@@ -68,7 +68,10 @@ export class ReplicaPair {
   async #open(id: number, { directory, isReopened }: { directory: string; isReopened: boolean }): Promise<void> {
     const remoteParts = remotePartsOn(this.#storeOf(id), { logs: this.#parts, seed: ++this.#serial, metadataLevel: 1 })
     const { partition } = await PartitionFixture.open({
-      ...{ parts: this.#parts, directory, isReopened, topicId: 'topic' },
+      parts: this.#parts,
+      directory,
+      isReopened,
+      topicId: 'topic',
       image: this.image,
       rules: this.#rules,
       highWatermark: this.#replicas.get(id)?.highWatermark ?? 0,

@@ -43,7 +43,13 @@ export async function leader(
   }
   // Tests assign `knownStartOffset` together with the partition's other offsets.
   const partition: TieredPartition & { knownStartOffset: number | null } = {
-    ...{ topicId: 'topic', topicName: 't', index: 0, log, leaderEpoch, rules: RULES, isLeader: true },
+    topicId: 'topic',
+    topicName: 't',
+    index: 0,
+    log,
+    leaderEpoch,
+    rules: RULES,
+    isLeader: true,
     highWatermark: log.logEndOffset,
     lastStableOffset: log.logEndOffset,
     recovery,

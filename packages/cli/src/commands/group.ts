@@ -132,7 +132,10 @@ async function detailsOf(client: Client, group: GroupDescription, signal: AbortS
     .map(({ topic, partition, ...rest }) => {
       const readers = owners.get(partitionKey({ topic, partition }))?.map(({ member }) => member) ?? []
       return {
-        ...{ topic, partition, ...rest, members: readers.length },
+        topic,
+        partition,
+        ...rest,
+        members: readers.length,
         memberId: common(readers, 'memberId'),
         clientId: common(readers, 'clientId'),
         host: common(readers, 'host'),

@@ -72,7 +72,12 @@ export async function sync(context: CommandContext, topics: readonly string[], o
   signal.addEventListener('abort', () => deadline?.waitFor('the last commit'), { once: true })
   const read = { records: 0, bytes: 0 }
   const syncing = new TableSync(selection, {
-    ...{ client, tables, signal, endsCaughtUp, format: options.format, afterRollback: options.afterRollback },
+    client,
+    tables,
+    signal,
+    endsCaughtUp,
+    format: options.format,
+    afterRollback: options.afterRollback,
     registry: { ...registry, advice: `${registry.advice}. If the topic has no schemas, pass --format` },
     commitIntervalMs: options.commitEvery,
     statedTypes,

@@ -20,7 +20,10 @@ test('user set stores a name that is not ASCII, and warns that it cannot authent
       },
     })
     const code = await runCommand(['user', 'set', name], {
-      ...{ streams, clock: systemClock, disk: new MemoryDisk(), signal: new AbortController().signal },
+      streams,
+      clock: systemClock,
+      disk: new MemoryDisk(),
+      signal: new AbortController().signal,
       openClient: () => openClient({ bootstrap: broker.bootstrap }),
     })
     return [code, warnings.includes(`User "${name}" cannot authenticate`)]

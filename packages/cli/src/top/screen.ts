@@ -168,8 +168,14 @@ export class Screen {
     }
     const page = Math.max(1, (sections[0]?.height ?? 1) - 1)
     const steps: Readonly<Record<string, number>> = {
-      ...{ up: -1, k: -1, down: 1, j: 1, pageup: -page, pagedown: page },
-      ...{ home: -reachable.length, end: reachable.length },
+      up: -1,
+      k: -1,
+      down: 1,
+      j: 1,
+      pageup: -page,
+      pagedown: page,
+      home: -reachable.length,
+      end: reachable.length,
     }
     const step = Object.hasOwn(steps, key) ? steps[key]! : 0
     if (step === 0) return

@@ -8,9 +8,15 @@ import { deleteAcls } from './acls.ts'
 test('deleteAcls rejects if an ACL matches but is not deleted', async () => {
   const { time, broker, open } = await fakeCluster()
   const match = {
-    ...{ errorCode: errorCode('UNKNOWN_SERVER_ERROR'), errorMessage: 'The store is read-only' },
-    ...{ resourceType: 2, resourceName: 'orders', patternType: 3 },
-    ...{ principal: 'User:ann', host: '*', operation: 3, permissionType: 3 },
+    errorCode: errorCode('UNKNOWN_SERVER_ERROR'),
+    errorMessage: 'The store is read-only',
+    resourceType: 2,
+    resourceName: 'orders',
+    patternType: 3,
+    principal: 'User:ann',
+    host: '*',
+    operation: 3,
+    permissionType: 3,
   }
   broker.on(DeleteAcls, () => ({
     throttleTimeMs: 0,

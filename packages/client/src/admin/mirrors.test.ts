@@ -11,8 +11,14 @@ test('mirror partitions that no broker reports are listed with an unknown lag', 
     throttleTimeMs: 0,
     results: resources.map(({ resourceType, resourceName }) => {
       const config = {
-        ...{ name: 'mirror.link', value: links.get(resourceName) ?? null, readOnly: false, configSource: 1 },
-        ...{ isSensitive: false, synonyms: [], configType: 2, documentation: null },
+        name: 'mirror.link',
+        value: links.get(resourceName) ?? null,
+        readOnly: false,
+        configSource: 1,
+        isSensitive: false,
+        synonyms: [],
+        configType: 2,
+        documentation: null,
       }
       return { errorCode: 0, errorMessage: null, resourceType, resourceName, configs: [config] }
     }),

@@ -44,7 +44,11 @@ test('uses coordinator epoch 0 for the abort marker if the partition has no earl
   await settled(time, abortTransaction(client, transaction), 100)
   assert.deepEqual(requested, [
     {
-      ...{ producerId: 3, producerEpoch: 2, coordinatorEpoch: 0, transactionResult: false, transactionVersion: 0 },
+      producerId: 3,
+      producerEpoch: 2,
+      coordinatorEpoch: 0,
+      transactionResult: false,
+      transactionVersion: 0,
       topics: [{ name: 't', partitionIndexes: [0] }],
     },
   ])

@@ -195,17 +195,24 @@ const CHANGES: readonly (readonly [string, (position: PartitionPosition) => unkn
 ]
 
 const FRESH = {
-  ...{
-    topic: 't',
-    partition: 2,
-    topicId: ZERO_UUID,
-    offset: 10,
-    untilOffset: Infinity,
-    lastEpoch: -1,
-    leaderEpoch: -1,
-  },
-  ...{ highWatermark: -1, lastStableOffset: -1, logStartOffset: -1, responseCount: 0, moves: 0 },
-  ...{ notBeforeMs: 0, failures: 0, failingSinceMs: 0, isFetching: false, isPaused: false, isRemoved: false },
+  topic: 't',
+  partition: 2,
+  topicId: ZERO_UUID,
+  offset: 10,
+  untilOffset: Infinity,
+  lastEpoch: -1,
+  leaderEpoch: -1,
+  highWatermark: -1,
+  lastStableOffset: -1,
+  logStartOffset: -1,
+  responseCount: 0,
+  moves: 0,
+  notBeforeMs: 0,
+  failures: 0,
+  failingSinceMs: 0,
+  isFetching: false,
+  isPaused: false,
+  isRemoved: false,
   onOutOfRange: null,
 }
 

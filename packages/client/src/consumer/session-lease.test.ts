@@ -43,7 +43,11 @@ async function firstMember({ open }: Application, protocol: 'classic' | 'consume
   await admin.incrementalAlterConfigs([{ resource: { type: 'group', name: 'g' }, changes }])
   for (let count = 0; count < RECORD_COUNT; count++) await kafka.send('t', { key: 'k', value: 'v' })
   const options: GroupConsumerOptions = {
-    ...{ group: 'g', topics: ['t'], from: 'beginning', protocol, processingTimeoutMs: 150_000 },
+    group: 'g',
+    topics: ['t'],
+    from: 'beginning',
+    protocol,
+    processingTimeoutMs: 150_000,
     ...(protocol === 'classic' && { sessionTimeoutMs: SESSION_MS }),
   }
   const join = async (process: Kafka): Promise<GroupConsumer> => {
@@ -217,8 +221,13 @@ test('the time that a leader takes to assign does not shorten its lease', () =>
         fail: assert.ifError,
       },
       {
-        ...{ client, coordinator: new Coordinator(client, 'g'), lane: 'member slow', groupInstanceId: null },
-        ...{ sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 60_000, heartbeatIntervalMs: 3000 },
+        client,
+        coordinator: new Coordinator(client, 'g'),
+        lane: 'member slow',
+        groupInstanceId: null,
+        sessionTimeoutMs: 10_000,
+        rebalanceTimeoutMs: 60_000,
+        heartbeatIntervalMs: 3000,
       },
     )
     await member.run(stopping.signal)

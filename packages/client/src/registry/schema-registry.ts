@@ -84,8 +84,14 @@ const NAMES: Readonly<Record<keyof SchemaRegistryOptions, true>> = {
   ports: true,
 }
 const JSON_NAMES = {
-  ...{ subject: true, register: true, references: true, idIn: true },
-  ...{ longs: true, bigints: true, connectTypes: true, input: true },
+  subject: true,
+  register: true,
+  references: true,
+  idIn: true,
+  longs: true,
+  bigints: true,
+  connectTypes: true,
+  input: true,
 }
 const AVRO_NAMES: Record<keyof AvroOptions, boolean> = { ...JSON_NAMES, decimalPrefix: true }
 const PROTOBUF_NAMES: Record<keyof ProtobufOptions, boolean> = { ...AVRO_NAMES, message: true, fieldNames: true }

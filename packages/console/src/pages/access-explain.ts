@@ -28,9 +28,12 @@ export function ExplainTab(): JSX.Element {
   const { route } = useConsole()
   const text = (name: string): string => route.query.get(name)?.trim() ?? ''
   const asked: Question = {
-    ...{ principal: text('principal'), groups: text('groups'), host: text('host') },
+    principal: text('principal'),
+    groups: text('groups'),
+    host: text('host'),
     type: RESOURCE_TYPES.find((type) => type === text('type')) ?? 'topic',
-    ...{ name: text('name'), operation: text('operation') || 'all' },
+    name: text('name'),
+    operation: text('operation') || 'all',
   }
   const answer = useData<AccessAnswer>(isComplete(asked) ? pathOf(asked) : null)
   return h(
@@ -76,13 +79,16 @@ function QuestionForm({ asked, onRepeat }: { asked: Question; onRepeat: () => vo
         ]
       : h('p', { class: 'dim' }, form.onlyYourself, ' ', denial),
     h(SelectField<ResourceType>, {
-      ...{ label: t.aclForm.type, value: draft.type },
+      label: t.aclForm.type,
+      value: draft.type,
       options: RESOURCE_TYPES.map((type) => [type, t.aclForm.types[type]!] as const),
       onChange: (type) => change({ type, operation: 'all' }),
     }),
     draft.type === 'cluster' ? null : text('name', t.name),
     h(SelectField<string>, {
-      ...{ label: t.operation, value: draft.operation, onChange: (operation: string) => change({ operation }) },
+      label: t.operation,
+      value: draft.operation,
+      onChange: (operation: string) => change({ operation }),
       options: OPERATIONS[draft.type].map(
         (one) => [one, one === 'all' ? form.eachOperation : operationName(one)] as const,
       ),

@@ -41,7 +41,11 @@ export function TextField(props: {
     Field,
     { label, ...(hint !== undefined && { hint }) },
     h('input', {
-      ...{ value, placeholder, autocomplete: 'off', autocapitalize: 'none', spellcheck: false },
+      value,
+      placeholder,
+      autocomplete: 'off',
+      autocapitalize: 'none',
+      spellcheck: false,
       onInput: (event: Event) => props.onInput(inputOf(event)),
     }),
   )
@@ -85,7 +89,10 @@ export function useParameter(name: string): [string, (value: string) => void] {
 export function Filter({ label, parameter }: { label: string; parameter: string }): JSX.Element {
   const [value, set] = useParameter(parameter)
   return h('input', {
-    ...{ type: 'search', value, placeholder: label, 'aria-label': label },
+    type: 'search',
+    value,
+    placeholder: label,
+    'aria-label': label,
     onInput: (event: Event) => set(inputOf(event)),
   })
 }

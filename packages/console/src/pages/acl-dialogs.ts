@@ -27,8 +27,14 @@ interface DialogProps {
 const ACLS_SHOWN_MAX = 50
 const WARNINGS_SHOWN_MAX = 5
 const EMPTY: AclDraft = {
-  ...{ preset: 'producer', principal: '', names: {}, prefix: false, host: '' },
-  ...{ type: 'topic', permission: 'allow', operations: [] },
+  preset: 'producer',
+  principal: '',
+  names: {},
+  prefix: false,
+  host: '',
+  type: 'topic',
+  permission: 'allow',
+  operations: [],
 }
 
 export function AddAclsDialog(props: DialogProps): JSX.Element {
@@ -48,13 +54,17 @@ export function AddAclsDialog(props: DialogProps): JSX.Element {
       onChange: (preset) => change({ preset }),
     }),
     h(TextField, {
-      ...{ label: t.principal, hint: form.principalHint, value: draft.principal },
+      label: t.principal,
+      hint: form.principalHint,
+      value: draft.principal,
       onInput: (principal) => change({ principal }),
     }),
     draft.preset === 'custom' ? h(CustomFields, { draft, change }) : null,
     named.map((type, i) =>
       h(TextField, {
-        ...{ key: type, label: form.types[type]!, value: draft.names[type] ?? '' },
+        key: type,
+        label: form.types[type]!,
+        value: draft.names[type] ?? '',
         placeholder: i === 0 ? form.everyName : form.optional,
         onInput: (name: string) => change({ names: { ...draft.names, [type]: name } }),
       }),
@@ -90,12 +100,14 @@ function CustomFields({
       'div',
       { class: 'row' },
       h(SelectField<ResourceType>, {
-        ...{ label: t.aclForm.type, value: type },
+        label: t.aclForm.type,
+        value: type,
         options: RESOURCE_TYPES.map((one) => [one, t.aclForm.types[one]!] as const),
         onChange: (type) => change({ type, operations: [] }),
       }),
       h(SelectField<AclDraft['permission']>, {
-        ...{ label: t.allowed, value: permission },
+        label: t.allowed,
+        value: permission,
         options: (['allow', 'deny'] as const).map((one) => [one, t[one]] as const),
         onChange: (permission) => change({ permission }),
       }),
@@ -106,7 +118,9 @@ function CustomFields({
       h('legend', null, t.aclForm.operations),
       known.map((one) =>
         h(Check, {
-          ...{ key: one, label: operationName(one), checked: operations.includes(one) },
+          key: one,
+          label: operationName(one),
+          checked: operations.includes(one),
           onChange: (isOn: boolean) => toggle(one, isOn),
         }),
       ),

@@ -55,7 +55,9 @@ export function AclsTab(): JSX.Element {
       h(ChangeButton, { title: t.aclForm.add, refusal, main: true, onClick: () => setOpen('add') }),
     ),
     table<AclEntry>({
-      ...{ label: t.acls, rows, columns },
+      label: t.acls,
+      rows,
+      columns,
       rowKey: (entry) => JSON.stringify(entry),
       empty: data.length === 0 ? t.noAcls : t.aclForm.noMatch,
     }),
@@ -86,22 +88,32 @@ function columnsOf(t: Texts, { refusal, remove }: Removal): Column<AclEntry>[] {
     h(Status, { level: allow ? 'good' : 'bad' }, `${allow ? t.allow : t.deny} ${operationName(operation)}`)
   return [
     {
-      ...{ id: 'principal', title: t.principal, phone: 'name' },
+      id: 'principal',
+      title: t.principal,
+      phone: 'name',
       cell: ({ principal }) => h(Whole, { text: principal }),
       order: ({ principal }) => principal,
     },
     {
-      ...{ id: 'right', title: t.allowed, width: '12rem', phone: 'fact' },
+      id: 'right',
+      title: t.allowed,
+      width: '12rem',
+      phone: 'fact',
       cell: right,
       order: ({ allow, operation }) => `${allow} ${operation}`,
     },
     {
-      ...{ id: 'resource', title: t.resource, phone: 'fact' },
+      id: 'resource',
+      title: t.resource,
+      phone: 'fact',
       cell: (acl) => h(Whole, { text: resourceText(acl, t) }),
       order: ({ resourceType, resourceName }) => `${resourceType} ${resourceName}`,
     },
     {
-      ...{ id: 'host', title: t.host, width: '9rem', phone: 'fact' },
+      id: 'host',
+      title: t.host,
+      width: '9rem',
+      phone: 'fact',
       cell: ({ host }) => (host === '*' ? h('span', { class: 'nothing dim' }, t.everywhere) : h(Whole, { text: host })),
     },
     actionsColumn<AclEntry>(t, '6.5rem', (acl) => {

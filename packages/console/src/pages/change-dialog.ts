@@ -57,7 +57,9 @@ export function ChangeDialog(props: ChangeDialogProps): JSX.Element {
               Field,
               { label: t.typeName(destroys.name) },
               h('input', {
-                ...{ value: typed, autocomplete: 'off', spellcheck: false },
+                value: typed,
+                autocomplete: 'off',
+                spellcheck: false,
                 onInput: (event: Event) => setTyped(inputOf(event)),
               }),
             ),

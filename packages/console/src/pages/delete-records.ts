@@ -52,7 +52,11 @@ export function DeleteRecordsDialog({ topic, onClose, onDone }: DeleteRecordsDia
       Field,
       { label: `${t.olderThan} (${format.zone(nowMs())})` },
       h('input', {
-        ...{ type: 'datetime-local', step: 60, max: LAST_INPUT_TIME, value: time, required: true },
+        type: 'datetime-local',
+        step: 60,
+        max: LAST_INPUT_TIME,
+        value: time,
+        required: true,
         onInput: (event: Event) => setTime(inputOf(event)),
       }),
     ),

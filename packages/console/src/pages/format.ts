@@ -32,8 +32,14 @@ export class Format {
     this.#short = new Intl.NumberFormat(language, { maximumFractionDigits: 1 })
     this.#times = new Intl.DateTimeFormat('en-GB', {
       ...zone,
-      ...{ year: 'numeric', month: '2-digit', day: '2-digit' },
-      ...{ hour: '2-digit', minute: '2-digit', second: '2-digit', fractionalSecondDigits: 3, hourCycle: 'h23' },
+      year: 'numeric',
+      month: '2-digit',
+      day: '2-digit',
+      hour: '2-digit',
+      minute: '2-digit',
+      second: '2-digit',
+      fractionalSecondDigits: 3,
+      hourCycle: 'h23',
     })
     this.#zones = new Intl.DateTimeFormat('en-GB', { ...zone, timeZoneName: 'shortOffset' })
   }

@@ -137,7 +137,11 @@ function PlanView({ plan }: { plan: MovePlan }): JSX.Element {
       columns: [
         ...moveColumns(t),
         {
-          ...{ id: 'bytes', title: t.bytesToCopy, width: '8rem', kind: 'number', phone: 'fact' },
+          id: 'bytes',
+          title: t.bytesToCopy,
+          width: '8rem',
+          kind: 'number',
+          phone: 'fact',
           cell: ({ bytes }) => format.bytes(bytes),
           order: ({ bytes }) => bytes,
         },

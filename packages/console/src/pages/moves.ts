@@ -158,7 +158,9 @@ export function moveKey({ topic, partition }: PartitionMove): string {
 export function moveColumns(t: Texts): Column<PartitionMove>[] {
   return [
     {
-      ...{ id: 'topic', title: t.topic, phone: 'name' },
+      id: 'topic',
+      title: t.topic,
+      phone: 'name',
       cell: ({ topic }) => topic,
       order: ({ topic }) => topic,
     },
@@ -171,7 +173,10 @@ export function moveColumns(t: Texts): Column<PartitionMove>[] {
       cell: (move) => move.partition,
     },
     {
-      ...{ id: 'replicas', title: t.replicas, width: '13rem', phone: 'end' },
+      id: 'replicas',
+      title: t.replicas,
+      width: '13rem',
+      phone: 'end',
       cell: ({ from, to }) => `${from.join(', ')} → ${to.join(', ')}`,
     },
   ]

@@ -46,8 +46,11 @@ export function QuotasTab(): JSX.Element {
   const button = (title: string, quota: QuotaEntry, onClick: () => void): JSX.Element =>
     h(ChangeButton, { title, label: `${title} ${nameOf(quota)}`, refusal, quiet: true, onClick })
   const limitColumn = (limit: Limit): Column<QuotaEntry> => ({
-    ...{ id: limit.name, title: t[limit.title], hint: t.quotaForm.units[limit.unit] },
-    ...{ kind: 'number', phone: 'fact' },
+    id: limit.name,
+    title: t[limit.title],
+    hint: t.quotaForm.units[limit.unit],
+    kind: 'number',
+    phone: 'fact',
     cell: ({ limits: { [limit.name]: value } }) =>
       value === undefined ? h('span', { class: 'nothing' }, '–') : limitText(limit, value, format),
   })
@@ -129,7 +132,9 @@ function QuotaDialog({ quota, onClose, onDone }: DialogProps & { quota: QuotaEnt
       ? null
       : [
           h(SelectField<typeof kind>, {
-            ...{ label: t.limited, value: kind, onChange: setKind },
+            label: t.limited,
+            value: kind,
+            onChange: setKind,
             options: KINDS.map((one) => [one, form.kinds[one]!] as const),
           }),
           kind

@@ -73,15 +73,13 @@ export function RecordBar({ topic, partitions, query, isLive, rows, show }: Reco
       { class: 'search' },
       h(Icon, { name: 'search' }),
       h('input', {
-        ...{
-          type: 'search',
-          value: text,
-          placeholder: t.partExamples[part],
-          'aria-label': t.searchRecords,
-          enterkeyhint: 'search',
-          list: 'searches',
-          ...(part === 'field' ? { pattern: '[^=]+=.*', title: t.fieldForm } : {}),
-        },
+        type: 'search',
+        value: text,
+        placeholder: t.partExamples[part],
+        'aria-label': t.searchRecords,
+        enterkeyhint: 'search',
+        list: 'searches',
+        ...(part === 'field' ? { pattern: '[^=]+=.*', title: t.fieldForm } : {}),
         onInput: (event: Event) => setText(inputOf(event)),
         // Clicking the input's clear button also resets the search.
         onSearch: (event: Event) => {
@@ -143,7 +141,10 @@ function Start({ query, show }: Pick<RecordBarProps, 'query' | 'show'>): JSX.Ele
     ),
     kind === 'time'
       ? h('input', {
-          ...{ type: 'datetime-local', step: 1, max: LAST_INPUT_TIME, 'aria-label': t.starts.time },
+          type: 'datetime-local',
+          step: 1,
+          max: LAST_INPUT_TIME,
+          'aria-label': t.starts.time,
           ...time,
           onChange: (event: Event) => chooseTime(inputOf(event)),
         })
@@ -151,7 +152,11 @@ function Start({ query, show }: Pick<RecordBarProps, 'query' | 'show'>): JSX.Ele
     kind === 'time' ? h('small', null, format.zone(nowMs())) : null,
     kind === 'offset'
       ? h('input', {
-          ...{ type: 'number', min: 0, max: Number.MAX_SAFE_INTEGER, 'aria-label': t.starts.offset, placeholder: '0' },
+          type: 'number',
+          min: 0,
+          max: Number.MAX_SAFE_INTEGER,
+          'aria-label': t.starts.offset,
+          placeholder: '0',
           ...offset,
           onChange: (event: Event) => show({ ...query, from: `offset:${inputOf(event) || 0}` }),
         })

@@ -42,7 +42,11 @@ test('CSV export distinguishes null, an empty string and the string "null"', () 
 
 test('JSON Lines export is lossless and uses the input format of ottla produce', () => {
   assert.deepEqual(JSON.parse(jsonLine('orders', ROW)), {
-    ...{ topic: 'orders', partition: 2, offset: 4_411, timestamp: 0, key: null },
+    topic: 'orders',
+    partition: 2,
+    offset: 4_411,
+    timestamp: 0,
+    key: null,
     value: '{"id":9223372036854775807}',
     headers: [{ key: 'trace', value: { base64: 'AP8=' } }],
   })

@@ -33,8 +33,14 @@ export interface RecordSearch extends SearchState {
 }
 
 const NOTHING: SearchState = {
-  ...{ rows: [], isOld: false, isRunning: false },
-  ...{ read: 0, share: 0, cursor: null, end: null, failure: null },
+  rows: [],
+  isOld: false,
+  isRunning: false,
+  read: 0,
+  share: 0,
+  cursor: null,
+  end: null,
+  failure: null,
 }
 /** The retry delay after a search has lost its connection. */
 const GO_ON_MS = 5_000

@@ -163,7 +163,10 @@ function columnsOf({ t, format, isSplit, fields, setFields }: ColumnContext): Co
     )
   }
   const value: Column<RecordRow> = {
-    ...{ id: 'value', title: t.value, kind: 'code', phone: 'fact' },
+    id: 'value',
+    title: t.value,
+    kind: 'code',
+    phone: 'fact',
     cell: (row) => h(ContentLine, { content: row.value }),
   }
   // Hide the value column if the JSON field columns need its space.
@@ -178,14 +181,12 @@ function columnsOf({ t, format, isSplit, fields, setFields }: ColumnContext): Co
       cell: time,
     },
     {
-      ...{
-        id: 'place',
-        title: t.partitionOffset,
-        hint: t.offsetExplained,
-        width: '8.5rem',
-        kind: 'code',
-        phone: 'end',
-      },
+      id: 'place',
+      title: t.partitionOffset,
+      hint: t.offsetExplained,
+      width: '8.5rem',
+      kind: 'code',
+      phone: 'end',
       cell: ({ partition, offset }) =>
         h('span', null, h('span', { class: 'dim' }, h('span', { class: 'place' }, partition), ' · '), offset),
     },

@@ -93,7 +93,10 @@ export function SchemaEditor({ from, onClose, onDone }: EditorProps): JSX.Elemen
       Field,
       { label: t.schemaText },
       h('textarea', {
-        ...{ class: 'schema-input', rows: 10, value: schema, spellcheck: false },
+        class: 'schema-input',
+        rows: 10,
+        value: schema,
+        spellcheck: false,
         onInput: (event: Event) => change({ schema: inputOf(event) }),
       }),
     ),

@@ -63,7 +63,10 @@ export function SubjectsPage(): JSX.Element {
       'div',
       { class: 'bar' },
       h('input', {
-        ...{ type: 'search', value: filter, placeholder: t.filterSubjects, 'aria-label': t.filterSubjects },
+        type: 'search',
+        value: filter,
+        placeholder: t.filterSubjects,
+        'aria-label': t.filterSubjects,
         onInput: (event: Event) => show({ filter: inputOf(event) }),
       }),
       h(
@@ -107,7 +110,9 @@ function SubjectTable({ rows, filter }: { rows: readonly SubjectEntry[]; filter:
     empty: t.noSubjectLike(filter),
     columns: [
       {
-        ...{ id: 'name', title: t.subject, phone: 'name' },
+        id: 'name',
+        title: t.subject,
+        phone: 'name',
         cell: ({ name, deleted }) => [
           deleted === true ? h('span', { class: 'tag' }, t.deletedTag) : null,
           h('bdi', null, name),

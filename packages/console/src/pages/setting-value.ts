@@ -6,9 +6,19 @@ import { DAY_MS, type Format } from './format.ts'
 
 const SECOND_MS = 1_000
 const TIMES: Readonly<Record<string, number>> = {
-  ...{ ms: 1, s: SECOND_MS, sec: SECOND_MS, min: 60 * SECOND_MS, m: 60 * SECOND_MS },
-  ...{ h: 3_600 * SECOND_MS, d: DAY_MS, w: 7 * DAY_MS },
-  ...{ second: SECOND_MS, minute: 60 * SECOND_MS, hour: 3_600 * SECOND_MS, day: DAY_MS, week: 7 * DAY_MS },
+  ms: 1,
+  s: SECOND_MS,
+  sec: SECOND_MS,
+  min: 60 * SECOND_MS,
+  m: 60 * SECOND_MS,
+  h: 3_600 * SECOND_MS,
+  d: DAY_MS,
+  w: 7 * DAY_MS,
+  second: SECOND_MS,
+  minute: 60 * SECOND_MS,
+  hour: 3_600 * SECOND_MS,
+  day: DAY_MS,
+  week: 7 * DAY_MS,
 }
 /** The size units are powers of 1024, consistent with how the pages display sizes. */
 const SIZES: Readonly<Record<string, number>> = { b: 1, k: 2 ** 10, m: 2 ** 20, g: 2 ** 30, t: 2 ** 40 }

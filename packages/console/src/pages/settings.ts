@@ -163,13 +163,11 @@ function SettingDialog({ owner, setting, onClose, onDone }: SettingDialogProps):
         ...(readable === null ? {} : { hint: text === typed ? `= ${readable}` : `= ${text} = ${readable}` }),
       },
       h('input', {
-        ...{
-          value: typed,
-          disabled: isReset,
-          type: secret ? 'password' : 'text',
-          autocomplete: 'off',
-          spellcheck: false,
-        },
+        value: typed,
+        disabled: isReset,
+        type: secret ? 'password' : 'text',
+        autocomplete: 'off',
+        spellcheck: false,
         onInput: (event: Event) => setText(inputOf(event)),
       }),
     ),

@@ -182,7 +182,11 @@ function PartitionsTab({ topic, reload }: { topic: Topic; reload: () => void }):
           order: ({ index }) => index,
         },
         {
-          ...{ id: 'leader', title: t.leader, hint: t.leaderExplained, width: '7rem', phone: 'end' },
+          id: 'leader',
+          title: t.leader,
+          hint: t.leaderExplained,
+          width: '7rem',
+          phone: 'end',
           cell: ({ leader }) => (leader === null ? h(Status, { level: 'bad' }, t.none) : t.brokerNumber(leader)),
         },
         { id: 'replicas', title: t.replicas, hint: t.replicasExplained, cell: replicas },

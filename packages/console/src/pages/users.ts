@@ -44,7 +44,8 @@ export function UsersTab(): JSX.Element {
       h(ChangeButton, { title: t.userForm.add, refusal, main: true, onClick: () => setOpen({ set: null }) }),
     ),
     table<UserEntry>({
-      ...{ label: t.users, rows },
+      label: t.users,
+      rows,
       rowKey: ({ name }) => name,
       empty: users.length === 0 ? t.noUsers : t.aclForm.noMatch,
       columns: [
@@ -112,7 +113,9 @@ function PasswordDialog(props: DialogProps & { user: UserEntry | null; users: re
     secret(form.repeat, repeated, (text) => setPasswords([password, text])),
     password.startsWith(repeated) ? null : h(Caution, {}, form.differs),
     h(SelectField<string>, {
-      ...{ label: form.mechanism, value: mechanism, onChange: setMechanism },
+      label: form.mechanism,
+      value: mechanism,
+      onChange: setMechanism,
       options: [
         ...(user === null ? [['', form.automatic] as const] : []),
         ...MECHANISMS.map((one) => [one, one] as const),

@@ -56,7 +56,10 @@ export async function describeMoves({ client, plans }: Caller): Promise<RunningM
     const size = sources.length === 0 ? null : Math.max(...sources)
     const isKnown = size !== null && copies.length === adding.length
     return {
-      ...{ topic, partition, from, to },
+      topic,
+      partition,
+      from,
+      to,
       bytes: size === null ? null : size * adding.length,
       copiedBytes: isKnown ? copies.reduce((sum, bytes) => sum + Math.min(bytes, size), 0) : null,
       waitingFor: [...new Set(missingFor(move, present))],

@@ -136,9 +136,16 @@ export class JobLocks {
     { lane, recordsMax, waitMs }: { lane: SessionLane; recordsMax: number; waitMs: number },
   ): Promise<ResponseOf<typeof ShareFetch>> {
     const request = {
-      ...{ groupId: queue, memberId, shareSessionEpoch: 0 },
-      ...{ maxWaitMs: waitMs, minBytes: 1, maxBytes: FETCH_BYTES_MAX },
-      ...{ maxRecords: recordsMax, batchSize: 1, shareAcquireMode: RECORD_LIMIT, wantsDeliveryCountLimit: true },
+      groupId: queue,
+      memberId,
+      shareSessionEpoch: 0,
+      maxWaitMs: waitMs,
+      minBytes: 1,
+      maxBytes: FETCH_BYTES_MAX,
+      maxRecords: recordsMax,
+      batchSize: 1,
+      shareAcquireMode: RECORD_LIMIT,
+      wantsDeliveryCountLimit: true,
       topics: [
         { topicId, partitions: partitions.map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] })) },
       ],

@@ -118,7 +118,12 @@ export class ReadRoutes {
       () => new RecentResults(client.ports.clock, SHARED_AUTHORIZATION_MS),
     )
     return new TopicReader(feed, {
-      ...{ client, topic, offsets, ends, expiresMs, signal },
+      client,
+      topic,
+      offsets,
+      ends,
+      expiresMs,
+      signal,
       readsNewPartitions: ends === null && partition === null,
       jsonOf: (record) => schemas.jsonOf(record, { decode }),
       authorize: () => authorizations.get(name, () => authorizeRead(client, name)),

@@ -45,9 +45,20 @@ for (const [filter, expected] of CASES) {
 
 test('an event becomes a row', () => {
   assert.deepEqual(ENTRIES.change, {
-    ...{ id: 'run:7', offset: 3, timeMs: 100, sinceMs: null, kind: 'change', broker: 'broker-1', count: 1 },
-    ...{ user: 'User:Ann', groups: ['Group:ops'], address: '10.0.0.1' },
-    ...{ operation: 'DeleteTopics', resource: action.resource, status: 'Success', code: null },
+    id: 'run:7',
+    offset: 3,
+    timeMs: 100,
+    sinceMs: null,
+    kind: 'change',
+    broker: 'broker-1',
+    count: 1,
+    user: 'User:Ann',
+    groups: ['Group:ops'],
+    address: '10.0.0.1',
+    operation: 'DeleteTopics',
+    resource: action.resource,
+    status: 'Success',
+    code: null,
     activity: 'Delete',
     sentence: 'User:Ann deleted topic orders',
   })

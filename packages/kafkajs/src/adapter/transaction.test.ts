@@ -8,7 +8,9 @@ async function open(stage: Stage) {
   const topic = await stage.topic()
   const producer = await stage.producer({ transactionalId: topic, allowAutoTopicCreation: false })
   return {
-    ...{ stage, topic, producer },
+    stage,
+    topic,
+    producer,
     send: (transaction: Api.Transaction, value: string) => transaction.send({ topic, messages: [{ value }] }),
     sendOffset: (transaction: Api.Transaction, offset: string) =>
       transaction.sendOffsets({ consumerGroupId: topic, topics: [{ topic, partitions: [{ partition: 0, offset }] }] }),

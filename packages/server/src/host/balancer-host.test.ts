@@ -25,7 +25,9 @@ async function hosted(steps: readonly (Step | Error)[], settings: Record<string,
     return step
   }
   const host = new BalancerHost({
-    ...{ query, logger, timers: time },
+    query,
+    logger,
+    timers: time,
     config: () => (urls.length < steps.length ? config : null),
     trail: () => trail as unknown as ServiceTrail,
   })
@@ -80,8 +82,11 @@ test('the settings reach the step, and its moves reach the metrics and the audit
   const settings = { 'balancer.enable': 'true', 'balancer.exclude.topics': 'a,b*', 'balancer.broker.failure.ms': '5' }
   const { host, urls, audited } = await hosted([MOVING, MOVING, BLOCKED], settings)
   assert.deepEqual(JSON.parse(new URLSearchParams(urls[0]!.split('?')[1]).get('settings')!), {
-    ...{ isEnabled: true, brokerFailureMs: 5, bytesPerSecond: 50 * 2 ** 20 },
-    ...{ excludedTopics: ['a', 'b*'], excludedBrokers: [] },
+    isEnabled: true,
+    brokerFailureMs: 5,
+    bytesPerSecond: 50 * 2 ** 20,
+    excludedTopics: ['a', 'b*'],
+    excludedBrokers: [],
   })
   const samples = host.metrics().match(/(?<=^ottla_balancer_).*/gm)
   assert.deepEqual(samples, [

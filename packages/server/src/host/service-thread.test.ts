@@ -51,7 +51,10 @@ function open(handler: Runtime['handle'], options: Pick<ServiceThreadOptions, 't
     },
   }
   const thread = new ServiceThread({
-    ...{ threads, logger, memoryBytesMax: 2 ** 30, ...options },
+    threads,
+    logger,
+    memoryBytesMax: 2 ** 30,
+    ...options,
     timers: { after: (delayMs, callback) => time.after(delayMs, callback), endOfTurn },
     config: { name: 'console', settings: {}, cluster: CLUSTER },
   })

@@ -152,7 +152,11 @@ async function startHost() {
   const [time, children, stopping] = [new FakeTime(), new FakeChildren(), new AbortController()]
   const ofHost = [1, 1001, 2001].map((id) => ({ id, options: {}, isNew: id === 2001, isRetiring: id === 1001 }))
   const starting = Supervisor.start({
-    ...{ brokers: 3, ofHost, log: { level: 'info', format: 'json' }, serviceNames: [], children },
+    brokers: 3,
+    ofHost,
+    log: { level: 'info', format: 'json' },
+    serviceNames: [],
+    children,
     stopping: stopping.signal,
     ports: { disk: new MemoryDisk(), clock: time, timers: time, logger: new MemoryLogger() },
   })
@@ -161,7 +165,9 @@ async function startHost() {
   for (const child of children.all) child.emit({ type: 'ready', ready: READY })
   const host = await starting
   return {
-    ...{ time, children, before },
+    time,
+    children,
+    before,
     /** The answer for the host, if only these brokers respond. */
     async probe(...responding: number[]): Promise<string> {
       const [first] = children.all

@@ -45,11 +45,21 @@ export function parseArguments(args: readonly string[]) {
   const focus = brokers === '1' ? ['single-broker'] : list('focus')
   const without = brokers === '3' ? [...(list('without') ?? []), 'fourth-broker'] : list('without')
   return {
-    ...{ minutes: number('minutes'), jobs: number('jobs'), seeds: number('seeds'), from: number('from') },
-    ...{ faultsMs: number('faults-ms'), seed: number('seed') },
-    ...{ focus, without, plant: list('plant'), known: list('known') },
-    ...{ isFirst: values.first, isDryRun: values['dry-run'], showsCoverage: values.coverage },
-    ...{ isList: values.list, isHelp: values.help },
+    minutes: number('minutes'),
+    jobs: number('jobs'),
+    seeds: number('seeds'),
+    from: number('from'),
+    faultsMs: number('faults-ms'),
+    seed: number('seed'),
+    focus,
+    without,
+    plant: list('plant'),
+    known: list('known'),
+    isFirst: values.first,
+    isDryRun: values['dry-run'],
+    showsCoverage: values.coverage,
+    isList: values.list,
+    isHelp: values.help,
   }
 }
 
@@ -58,9 +68,22 @@ function valuesOf(args: readonly string[]) {
   const texts = { type: 'string', multiple: true } as const
   const flag = { type: 'boolean', default: false } as const
   const options = {
-    ...{ minutes: text, jobs: text, seeds: text, from: text, 'faults-ms': text, seed: text },
-    ...{ brokers: text, focus: texts, without: texts, plant: texts, known: texts },
-    ...{ first: flag, 'dry-run': flag, coverage: flag, list: flag, help: flag },
+    minutes: text,
+    jobs: text,
+    seeds: text,
+    from: text,
+    'faults-ms': text,
+    seed: text,
+    brokers: text,
+    focus: texts,
+    without: texts,
+    plant: texts,
+    known: texts,
+    first: flag,
+    'dry-run': flag,
+    coverage: flag,
+    list: flag,
+    help: flag,
   }
   try {
     return parseArgs({ args: [...args], options }).values

@@ -170,7 +170,11 @@ async function lead(state: ModelState, event: BrokerEvent): Promise<ModelState> 
   const afterTakeover =
     isStopped && !isDamaged ? 'a leader has stopped without a manifest fault' : violationOf(served, owed)
   return {
-    ...{ ...state, objects, served, wallMs: time.wallMs() + 1000, metadata: fixture.content },
+    ...state,
+    objects,
+    served,
+    wallMs: time.wallMs() + 1000,
+    metadata: fixture.content,
     machine: { files: copyOf(disk, DIRECTORY), lastValue },
     oldManifest: state.oldManifest ?? manifestIn(objects),
     uploaded: [...new Set([...owed, ...served.filter(isStored)])],

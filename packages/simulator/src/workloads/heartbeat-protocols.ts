@@ -68,7 +68,9 @@ async function beatAsStreams(
       memberId,
       memberEpoch,
       endpointInformationEpoch: 0,
-      ...{ activeTasks, standbyTasks: [], warmupTasks: [] },
+      activeTasks,
+      standbyTasks: [],
+      warmupTasks: [],
       ...(isNew ? { topology: topologyOf(topics), rebalanceTimeoutMs: REBALANCE_TIMEOUT_MS, processId: memberId } : {}),
     },
     codes: ({ errorCode }) => [errorCode],
@@ -81,8 +83,11 @@ async function beatAsStreams(
 /** Each topic has its own subtopology, with one task per partition. */
 function topologyOf(topics: readonly string[]) {
   const none = {
-    ...{ sourceTopicRegex: [], stateChangelogTopics: [], repartitionSinkTopics: [] },
-    ...{ repartitionSourceTopics: [], copartitionGroups: [] },
+    sourceTopicRegex: [],
+    stateChangelogTopics: [],
+    repartitionSinkTopics: [],
+    repartitionSourceTopics: [],
+    copartitionGroups: [],
   }
   return { epoch: 0, subtopologies: topics.map((topic) => ({ ...none, subtopologyId: topic, sourceTopics: [topic] })) }
 }

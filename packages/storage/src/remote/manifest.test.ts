@@ -24,8 +24,14 @@ test('reads a manifest of the first release with tiered storage, and adds only a
 test('no single bit flip changes the meaning of a manifest or a page', async () => {
   const sizes = { log: 100, offsetIndex: 8, timeIndex: 12, aborted: 0, producers: 40 }
   const segments = [10, 20].map((startOffset) => ({
-    ...{ name: `${startOffset}.segment`, baseOffset: startOffset, startOffset, endOffset: startOffset + 10 },
-    ...{ epochs: [{ epoch: 2, startOffset }], maxTimestamp: 7, retentionTimeMs: 8, sizes },
+    name: `${startOffset}.segment`,
+    baseOffset: startOffset,
+    startOffset,
+    endOffset: startOffset + 10,
+    epochs: [{ epoch: 2, startOffset }],
+    maxTimestamp: 7,
+    retentionTimeMs: 8,
+    sizes,
   }))
   const manifest = { write: 'x', leaderEpoch: 4, startOffset: 10, pages: [], segments }
   const pages = [{ name: '10.chapter', segments: segments.slice(0, 1) }]

@@ -168,8 +168,16 @@ export class ActiveTask {
     this.#inputs = Array.from(positions, ([topic, position]) => this.#openInput(topic, position))
     const { tracing } = context.client
     this.#task = subtopology.createTask({
-      ...{ partition, partitionCounts: layout.partitionCounts, stores: this.stores, positions, signal, wake },
-      ...{ timers: context.client.activeTime, stopsAtMs, partitionsConfirmedMs, globalStores: globals.stores },
+      partition,
+      partitionCounts: layout.partitionCounts,
+      stores: this.stores,
+      positions,
+      signal,
+      wake,
+      timers: context.client.activeTime,
+      stopsAtMs,
+      partitionsConfirmedMs,
+      globalStores: globals.stores,
       report: (event) => context.report(event),
       refusalOf: this.#options.refusalOf,
       trace: tracing && ((record, step) => tracing.step(context.topology.applicationId, record, step)),

@@ -103,8 +103,12 @@ export class Instance implements RunningStreams {
     this.#maintenance = new TopicMaintenance(context, { layout, outputTimes })
     this.#tasks = this.#newTasks(layout)
     this.#loop = new ProcessingLoop(context, {
-      ...{ committer: this.#committer, boundedRun, outputTimes, wakeUps: this.#wakeUps },
-      ...{ stopping: this.#stopping.signal, aborting: this.#aborting.signal },
+      committer: this.#committer,
+      boundedRun,
+      outputTimes,
+      wakeUps: this.#wakeUps,
+      stopping: this.#stopping.signal,
+      aborting: this.#aborting.signal,
       tasks: () => this.#tasks,
       session: () => this.#membership.session,
       onCommitted: (commits) => this.#maintenance.committed(commits),

@@ -73,15 +73,13 @@ class Source {
   /** Queues records. A number is the timestamp of a record with that value. */
   add(records: readonly (number | Partial<ConsumerRecord>)[], progress: Partial<InputProgress> = {}): this {
     const whole = records.map((one) => ({
-      ...{
-        topic: 't',
-        partition: 0,
-        offset: this.#offset++,
-        timestampMs: 7,
-        key: null,
-        value: Buffer.from('v'),
-        headers: [],
-      },
+      topic: 't',
+      partition: 0,
+      offset: this.#offset++,
+      timestampMs: 7,
+      key: null,
+      value: Buffer.from('v'),
+      headers: [],
       ...(typeof one === 'number' ? { timestampMs: one, value: Buffer.from(`${one}`) } : one),
     }))
     this.input.add(whole, { nextOffset: this.#offset, state: 'caught-up', ...progress })

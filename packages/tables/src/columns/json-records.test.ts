@@ -147,7 +147,11 @@ test('a row has the key, time, position and headers of its record', async () => 
   const [_kafka_partition, _headers, _tombstone] = [0, [], false]
   assert.deepEqual(await table.wholeRows(), [
     {
-      ...{ _key: '0x01', _timestamp: 86_400_000_000n, _kafka_partition: 3, _offset: 0n, _tombstone },
+      _key: '0x01',
+      _timestamp: 86_400_000_000n,
+      _kafka_partition: 3,
+      _offset: 0n,
+      _tombstone,
       _headers: [{ key: 'h', value: 'v' }, { key: 'h' }, { key: 'h', value: '0xff' }],
     },
     { _key: '0x01', _key_bytes: Buffer.of(1), _kafka_partition, _offset: 1n, _headers, _tombstone: true },
@@ -166,8 +170,13 @@ test('a rejected record keeps its bytes, adds no column, and stops nothing', asy
   await table.commit(['{"a":1.5}', record, ...invalid, { timestampMs: 2 ** 60 }, '{"a":2}'])
   assert.deepEqual([table.types, await table.rows()], [{ a: 'double' }, [{ a: 1.5 }, { a: 2 }]])
   assert.deepEqual((await table.rejected())[0], {
-    ...{ _error: 'the value is not a JSON object', _value: record.value, _key: record.key, _headers: record.headers },
-    ...{ _timestamp: 1_000_000n, _kafka_partition: 0, _offset: 1n },
+    _error: 'the value is not a JSON object',
+    _value: record.value,
+    _key: record.key,
+    _headers: record.headers,
+    _timestamp: 1_000_000n,
+    _kafka_partition: 0,
+    _offset: 1n,
   })
   assert.deepEqual((await table.reasons()).slice(1), [
     'the value is empty',

@@ -10,8 +10,12 @@ const CHANGE = { before: ROW, after: ROW, op: 'string' }
 
 function viewOf(columns: TableColumns, options: Partial<ViewOptions> = {}): string {
   const state = {
-    ...{ topicId: 'topic', offsets: new Map(), snapshotId: 1, pinnedIds: new Set<number>() },
-    ...{ schema: { ...columns.schema, 'schema-id': 0 }, lastColumnId: columns.lastColumnId },
+    topicId: 'topic',
+    offsets: new Map(),
+    snapshotId: 1,
+    pinnedIds: new Set<number>(),
+    schema: { ...columns.schema, 'schema-id': 0 },
+    lastColumnId: columns.lastColumnId,
     properties: { [SOURCES_PROPERTY]: sourcesText(columns) },
   }
   return latestViewOf(state, { engine: 'trino', table: 'a.b', location: 's3://lake/a.b', namespace: null, ...options })

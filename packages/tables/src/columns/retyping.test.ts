@@ -72,7 +72,9 @@ test("the new column keeps the field's aliases, and knows its former types", () 
   const before = columnsOf({ x: 'string' }, { x: { fields: ['total', 'sum'], namedBy: 7, ...JSON_TEXT } })
   const { columns, copy } = retype(retype(before, 'long').columns, 'double', STATED)
   assert.deepEqual(columns.sources.get(copy.to.id), {
-    ...{ fields: ['total', 'sum'], namedBy: 7, isStated: true },
+    fields: ['total', 'sum'],
+    namedBy: 7,
+    isStated: true,
     lineage: { first: idOf(before, 'x'), formerTypes: ['string', 'long'] },
   })
 })

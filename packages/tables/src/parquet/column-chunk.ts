@@ -35,10 +35,15 @@ export function writeChunk(writer: Writer, { rows, leaf }: { rows: readonly Row[
   // Spark's vectorized reader lacks the library's default for booleans. The library's dictionary takes −0 for 0.
   const hasNegativeZero = (type === 'float' || type === 'double') && values.some((value) => Object.is(value, -0))
   const column = {
-    ...{ columnName: path.map(({ element }) => element.name).join('.'), element: path.at(-1)!.element },
+    columnName: path.map(({ element }) => element.name).join('.'),
+    element: path.at(-1)!.element,
     schemaPath: [{ name: 'table' }, ...path.map(({ element }) => element)],
-    ...{ codec: 'ZSTD' as const, compressors: COMPRESSORS, pageSize: PAGE_BYTES },
-    ...{ stats: true, columnIndex: false, offsetIndex: false },
+    codec: 'ZSTD' as const,
+    compressors: COMPRESSORS,
+    pageSize: PAGE_BYTES,
+    stats: true,
+    columnIndex: false,
+    offsetIndex: false,
     ...((isUnique || hasNegativeZero || type === 'boolean') && { encoding: 'PLAIN' as const }),
   }
   return writeColumn({ writer, column, pageData }).chunk

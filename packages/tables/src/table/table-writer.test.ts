@@ -55,22 +55,18 @@ for (const kind of KINDS) {
       const { properties, ...status } = (await tables.status('orders'))!
       assert.equal(properties['ottla.topic'], 'orders')
       assert.deepEqual(status, {
-        ...{
-          name: 'orders',
-          location: 's3://lake/orders',
-          topic: 'orders',
-          topicId: 'topic',
-          offsets: new Map([[0, 7]]),
-        },
-        ...{
-          rows: 5,
-          rejectedRows: 2,
-          dataFiles: 4,
-          manifests: 4,
-          snapshots: 4,
-          committedMs: lake.nowMs,
-          problem: null,
-        },
+        name: 'orders',
+        location: 's3://lake/orders',
+        topic: 'orders',
+        topicId: 'topic',
+        offsets: new Map([[0, 7]]),
+        rows: 5,
+        rejectedRows: 2,
+        dataFiles: 4,
+        manifests: 4,
+        snapshots: 4,
+        committedMs: lake.nowMs,
+        problem: null,
       })
       assert.deepEqual([await tables.status('orders_rejected'), await tables.status('missing')], [null, null])
     })

@@ -56,8 +56,13 @@ export class RecordFixture {
   readonly files: DataFile[] = []
   readonly rejectedFiles: DataFile[] = []
   state: TableState = {
-    ...{ topicId: null, snapshotId: null, offsets: new Map(), pinnedIds: new Set(), properties: {} },
-    ...{ schema: { ...LAYOUT.schema, 'schema-id': 0 }, lastColumnId: highestFieldId(LAYOUT.schema) },
+    topicId: null,
+    snapshotId: null,
+    offsets: new Map(),
+    pinnedIds: new Set(),
+    properties: {},
+    schema: { ...LAYOUT.schema, 'schema-id': 0 },
+    lastColumnId: highestFieldId(LAYOUT.schema),
   }
   format: ValueFormat = 'auto'
   fileBytesMax = 2 ** 26

@@ -39,8 +39,16 @@ function topicsOf({ acks = [], partition = 0, topic = '@a' }: Text) {
 function fetch(epoch: number, text: Text = {}, options: StepOptions = {}): RequestStep {
   const { acks: _, partition: __, topic: ___, ...fields } = text
   const request = {
-    ...{ groupId: '@g', memberId: 'm', shareSessionEpoch: epoch, maxWaitMs: 100, minBytes: 1, maxRecords: 100 },
-    ...{ batchSize: 100, topics: topicsOf(text), forgottenTopicsData: [], ...fields },
+    groupId: '@g',
+    memberId: 'm',
+    shareSessionEpoch: epoch,
+    maxWaitMs: 100,
+    minBytes: 1,
+    maxRecords: 100,
+    batchSize: 100,
+    topics: topicsOf(text),
+    forgottenTopicsData: [],
+    ...fields,
   }
   return call(ShareFetch, request, options)
 }

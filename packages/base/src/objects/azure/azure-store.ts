@@ -115,7 +115,12 @@ class AzureApi implements BucketApi {
   async #commit(upload: UploadRequest, body: Buffer, request: Pick<RestRequest, 'query' | 'headers'>): Promise<string> {
     const { key, id, condition, signal, onUnknownOutcome } = upload
     const { headers } = await this.#client.send({
-      ...{ ...request, method: 'PUT', path: this.#pathOf(key), body: [body], signal, onUnknownOutcome },
+      ...request,
+      method: 'PUT',
+      path: this.#pathOf(key),
+      body: [body],
+      signal,
+      onUnknownOutcome,
       headers: {
         ...request.headers,
         [UPLOAD_ID_HEADER]: id,
@@ -147,8 +152,12 @@ class AzureApi implements BucketApi {
 
   async listPage({ prefix, after = '', token, signal }: PageRequest): Promise<Page> {
     const query = {
-      ...{ restype: 'container', comp: 'list', prefix, maxresults: String(LIST_LENGTH_MAX) },
-      ...{ startFrom: after > prefix ? after : undefined, marker: token },
+      restype: 'container',
+      comp: 'list',
+      prefix,
+      maxresults: String(LIST_LENGTH_MAX),
+      startFrom: after > prefix ? after : undefined,
+      marker: token,
     }
     const { text } = await this.#client.send({ method: 'GET', path: this.#container, query, signal })
     const { entries, next, hasDirectories } = parseListing(text)

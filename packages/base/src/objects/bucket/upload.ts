@@ -59,7 +59,11 @@ export class Upload {
   async #send(): Promise<string> {
     const { key, source, condition, signal, isUrgent, buffers } = this.#options
     const request: UploadRequest = {
-      ...{ key, id: this.#id, size: source.size, condition, signal },
+      key,
+      id: this.#id,
+      size: source.size,
+      condition,
+      signal,
       onUnknownOutcome: () => {
         this.#mayHaveStored = true
       },

@@ -90,8 +90,12 @@ class GoogleApi implements BucketApi {
 
   async listPage({ prefix, after = '', token, signal }: PageRequest): Promise<Page> {
     const query = {
-      ...{ prefix, startOffset: after, pageToken: token, maxResults: String(LIST_LENGTH_MAX) },
-      ...{ fields: 'kind,nextPageToken,items(name,size,timeCreated)', prettyPrint: 'false' },
+      prefix,
+      startOffset: after,
+      pageToken: token,
+      maxResults: String(LIST_LENGTH_MAX),
+      fields: 'kind,nextPageToken,items(name,size,timeCreated)',
+      prettyPrint: 'false',
     }
     const reply = await this.#client.send({ method: 'GET', path: `/storage/v1/b/${this.#bucket}/o`, query, signal })
     const { items = [], nextPageToken } = resourceOf<ListResource>(reply, 'storage#objects')

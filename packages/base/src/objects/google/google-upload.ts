@@ -28,7 +28,11 @@ export class GoogleUpload {
     const section = (type: string): string => `--${boundary}\r\nContent-Type: ${type}\r\n\r\n`
     const head = `${section(JSON_TYPE)}${this.#resource(await md5Of(content))}\r\n${section(CONTENT_TYPE)}`
     const reply = await this.#client.send({
-      ...{ method: 'POST', path: this.#path, query: this.#query('multipart'), signal, onUnknownOutcome },
+      method: 'POST',
+      path: this.#path,
+      query: this.#query('multipart'),
+      signal,
+      onUnknownOutcome,
       headers: { 'content-type': `multipart/related; boundary=${boundary}` },
       body: [Buffer.from(head), content, Buffer.from(`\r\n--${boundary}--\r\n`)],
     })
@@ -56,7 +60,10 @@ export class GoogleUpload {
   async #begin(): Promise<string> {
     const { size, signal } = this.#upload
     const { headers } = await this.#client.send({
-      ...{ method: 'POST', path: this.#path, query: this.#query('resumable'), signal },
+      method: 'POST',
+      path: this.#path,
+      query: this.#query('resumable'),
+      signal,
       headers: { 'content-type': JSON_TYPE, 'x-upload-content-length': String(size) },
       body: [Buffer.from(this.#resource(undefined))],
     })
@@ -74,7 +81,10 @@ export class GoogleUpload {
     const end = position + content.length
     for (let start = position; ; ) {
       const reply = await this.#client.send({
-        ...{ method: 'PUT', path: session, signal, accepts: RESUME_INCOMPLETE },
+        method: 'PUT',
+        path: session,
+        signal,
+        accepts: RESUME_INCOMPLETE,
         headers: { 'content-range': `bytes ${start}-${end - 1}/${size}`, 'x-goog-hash': hash },
         body: [content.subarray(start - position)],
         onUnknownOutcome: isLast ? onUnknownOutcome : undefined,

@@ -37,7 +37,11 @@ function fixture(peers: { id: number; domain?: string; isLive: boolean; aheadMs:
     timeOf,
   }
   return {
-    ...{ time, disk, syncs, logger, trueMs },
+    time,
+    disk,
+    syncs,
+    logger,
+    trueMs,
     open: () => new DeletionClock(options),
     async started(): Promise<DeletionClock> {
       const clock = new DeletionClock(options)

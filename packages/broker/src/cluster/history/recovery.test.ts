@@ -63,9 +63,16 @@ async function cluster(documents: Documents = RESTORED, reports: Copies = REPORT
   await report(reports)
   time.advance(50_000)
   const defaults: RecoveryOptions = {
-    ...{ store, clock: time, timers: time, random: seededRandom('recovery'), signal: new AbortController().signal },
+    store,
+    clock: time,
+    timers: time,
+    random: seededRandom('recovery'),
+    signal: new AbortController().signal,
     names: { product: 'etcd', place: 'the etcd prefix "/otla"' },
-    ...{ without: [], force: false, waitMs: WAIT_MS, onWait: (ids) => waits.push(ids) },
+    without: [],
+    force: false,
+    waitMs: WAIT_MS,
+    onWait: (ids) => waits.push(ids),
   }
   const bounded = <Result>(running: Promise<Result>) => time.until(running, { withinMs: 2 * WAIT_MS })
   return {
@@ -329,7 +336,10 @@ test('a description names the state of each broker, counts the newest copy, and 
   )
   assert.deepEqual(await describe({ without: [3] }), {
     ...SUMMARY,
-    ...{ source: 1, timeline: 2, leaderEpochMin: 2_097_152, store: at(3, 1) },
+    source: 1,
+    timeline: 2,
+    leaderEpochMin: 2_097_152,
+    store: at(3, 1),
     brokers: [
       { id: 1, state: 'ready', position: at(4, 1) },
       { id: 2, state: 'stale', position: at(3, 1) },

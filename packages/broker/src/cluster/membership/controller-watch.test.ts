@@ -34,7 +34,11 @@ async function watching(controller: State['controller'], fields: Partial<Metadat
   const record = (name: string) => (id: number, role?: string) =>
     void calls.push(`${name} ${role} ${id} at ${time.monotonicMs() - START_MS}`)
   const watch = new ControllerWatch({
-    ...{ brokerId: 2, image: () => state.image, config: () => config, clock: time, timers: time },
+    brokerId: 2,
+    image: () => state.image,
+    config: () => config,
+    clock: time,
+    timers: time,
     network: { connect, listen: () => assert.fail() },
     reports: { report: record('report'), withdraw: record('withdraw') },
   })

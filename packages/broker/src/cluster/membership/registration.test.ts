@@ -91,8 +91,16 @@ async function scripted(documents: Documents = {}, broker = processOf()) {
   const session = new LeasedSession({ clock: timers, timers, onExpired: () => {} })
   const events: unknown[] = []
   const options = {
-    ...{ store, watcher, clock: timers, timers, logger, broker, session, sessionMs: SESSION_MS },
-    ...{ interBrokerListener: 'PLAINTEXT', newClusterId: () => 'ours' },
+    store,
+    watcher,
+    clock: timers,
+    timers,
+    logger,
+    broker,
+    session,
+    sessionMs: SESSION_MS,
+    interBrokerListener: 'PLAINTEXT',
+    newClusterId: () => 'ours',
     diskWatchdog: { slowPath: null as string | null },
     onSession: () => void events.push('session'),
     onFailure: (error: unknown) => void events.push((error as Error).name),

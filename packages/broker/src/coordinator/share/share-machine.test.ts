@@ -15,8 +15,15 @@ test('share-partition state survives a failover', () => {
   assert.deepEqual(fixture.read(7), before)
   assert.deepEqual(before, {
     ...NO_STATE,
-    ...{ snapshotEpoch: 0, stateEpoch: 1, leaderEpoch: 7, startOffset: 3, deliveryCompleteCount: 2 },
-    ...{ writerEpoch: 9, batches: [RELEASED, ACCEPTED], createdMs: 1_000_000, writtenMs: 1_000_000 },
+    snapshotEpoch: 0,
+    stateEpoch: 1,
+    leaderEpoch: 7,
+    startOffset: 3,
+    deliveryCompleteCount: 2,
+    writerEpoch: 9,
+    batches: [RELEASED, ACCEPTED],
+    createdMs: 1_000_000,
+    writtenMs: 1_000_000,
   })
 })
 

@@ -16,7 +16,10 @@ async function fixture({ probes }: WithProbes = {}) {
   const { time, disk, logger, partitions } = broker
   const responses: (() => void)[] = []
   const coordinator = new TransactionCoordinator({
-    ...{ brokerId: 1, clock: time, timers: time, logger },
+    brokerId: 1,
+    clock: time,
+    timers: time,
+    logger,
     partitions,
     controller: {} as ControllerClient,
     producerIds: { next: async () => 7 },

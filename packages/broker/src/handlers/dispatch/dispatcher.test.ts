@@ -38,7 +38,11 @@ function dispatcherWith(
   const logger = new MemoryLogger()
   const served: ServedApi[] = APIS.map((one) => ({ ...one, handle }))
   const requests = new RequestDispatcher({
-    ...{ served, clock: time, timers: time, logger, clusterPartitions: () => 0 },
+    served,
+    clock: time,
+    timers: time,
+    logger,
+    clusterPartitions: () => 0,
     ...options,
   })
   const who = { listener: 'PLAINTEXT', address: '10.0.0.1', connectionId: 1, authorizer: allowAll }

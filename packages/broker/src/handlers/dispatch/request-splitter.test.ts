@@ -54,7 +54,10 @@ function fixture({ partitions = 0 } = {}) {
     return { ...one, handle }
   })
   const requests = new RequestDispatcher({
-    ...{ served, clock: time, timers: time, logger: new MemoryLogger() },
+    served,
+    clock: time,
+    timers: time,
+    logger: new MemoryLogger(),
     clusterPartitions: () => partitions,
   })
   const who = { listener: 'PLAINTEXT', address: '10.0.0.1', connectionId: 1, authorizer: allowAll }

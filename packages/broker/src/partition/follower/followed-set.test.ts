@@ -9,7 +9,10 @@ const POSITION = { fetchOffset: 40, lastFetchedEpoch: 3, logStartOffset: 10, cle
 
 function partitionOf(index: number, { isSettled = true, isThrottled = false, leaderEpoch = 5, position = {} } = {}) {
   return {
-    ...{ topicId: TOPIC_ID, index, leaderEpoch, highWatermark: 30 },
+    topicId: TOPIC_ID,
+    index,
+    leaderEpoch,
+    highWatermark: 30,
     image: { isr: [2], leader: 2 },
     rules: { throttle: { leader: null, follower: isThrottled ? '*' : null } },
     isNearlyInSync: () => false,

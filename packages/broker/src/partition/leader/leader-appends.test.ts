@@ -53,7 +53,10 @@ async function leading(
   }
   const noteRejected = (_: unknown, error: ErrorName) => void events.push(error)
   const partition = {
-    ...{ topicName: 't', log, rules: leader.rules, recovery: { isPossible: isTiered } },
+    topicName: 't',
+    log,
+    rules: leader.rules,
+    recovery: { isPossible: isTiered },
     storage: { indirectAppends: diskless && disklessAppends(diskless) },
     get appendError() {
       return leader.error

@@ -57,7 +57,13 @@ async function filled({ hours = [2, 2, 2, 0], copied, configs = ONE_HOUR, ...res
   const until = <T>(promise: Promise<T>) => one.time.until(promise, { withinMs: 100 })
   one.logger.lines.length = 0
   return {
-    ...{ one, topic, partition, directory, held, retention, until },
+    one,
+    topic,
+    partition,
+    directory,
+    held,
+    retention,
+    until,
     check: () => until(retention.check([held])).then(() => one.time.settle()),
     /** The start offset of the partition, and the base offsets of its local segments. */
     kept: () => [partition.logStartOffset, partition.log.retainedSegments.map(({ baseOffset }) => baseOffset)],

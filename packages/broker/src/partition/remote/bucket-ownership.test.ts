@@ -33,7 +33,11 @@ function fixture() {
   const start = (metadata: Metadata, incarnation = metadata.registered[0]!): BucketOwnership => {
     const brokers = () => new Map(metadata.registered.map((one, id) => [id, { incarnation: one }]))
     return new BucketOwnership({
-      ...{ store: { get: store.get.bind(store), put }, clock: time, logger, incarnation, intervalMs: () => 30_000 },
+      store: { get: store.get.bind(store), put },
+      clock: time,
+      logger,
+      incarnation,
+      intervalMs: () => 30_000,
       location: { recognize: async () => true, record: async () => {} },
       image: () => ({ clusterId: 'c', brokers: brokers(), history: metadata.history }) as unknown as MetadataImage,
       session: { isLive: () => metadata.isReachable, confirm: async () => metadata.isReachable },
@@ -89,7 +93,10 @@ async function observed({ found, isController = false, intervalMs = 30_000, ...g
   const logger = new MemoryLogger()
   const terms = [{ id: TERM, timeline: 0, first: 3 }]
   const ownership = new BucketOwnership({
-    ...{ clock: time, logger, incarnation: 'me', intervalMs: () => intervalMs },
+    clock: time,
+    logger,
+    incarnation: 'me',
+    intervalMs: () => intervalMs,
     location: {
       recognize: async ({ hasOwner }) => hasOwner || given.isInitialized !== true,
       record: async () => {

@@ -6,8 +6,14 @@ import { type OrphanFacts, type OrphanFate, orphanFate, rejectedSegments } from 
 const NOW_MS = 1_700_000_000_000
 const UNLISTED_MS_MAX = 259_200_000
 const FACTS: OrphanFacts = {
-  ...{ isTiered: true, retentionMs: -1, rejected: new Set(), nowMs: NOW_MS, unlistedMsMax: UNLISTED_MS_MAX },
-  ...{ inheritedStartOffset: 20, logStartOffset: 40, recordedEndOffset: 60 },
+  isTiered: true,
+  retentionMs: -1,
+  rejected: new Set(),
+  nowMs: NOW_MS,
+  unlistedMsMax: UNLISTED_MS_MAX,
+  inheritedStartOffset: 20,
+  logStartOffset: 40,
+  recordedEndOffset: 60,
 }
 /** The newest record of each segment is five seconds old. */
 const segment = (range: string, fields = {}) =>

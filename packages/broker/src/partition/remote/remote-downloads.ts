@@ -218,9 +218,18 @@ export class RemoteDownloads implements Disposable {
       return null
     }
     const download: Download = {
-      ...{ source, version: source.version, offset, maxBytes, needsAborted, isSequential, exceedsQuota: false },
-      ...{ state: { kind: 'queued' }, sinceMs: this.#options.clock.monotonicMs() },
-      ...{ requestedMs: null, bytes: 0, isServed: false },
+      source,
+      version: source.version,
+      offset,
+      maxBytes,
+      needsAborted,
+      isSequential,
+      exceedsQuota: false,
+      state: { kind: 'queued' },
+      sinceMs: this.#options.clock.monotonicMs(),
+      requestedMs: null,
+      bytes: 0,
+      isServed: false,
     }
     this.#all.add(download)
     source.downloads.add(download)

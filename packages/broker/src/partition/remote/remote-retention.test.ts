@@ -45,10 +45,17 @@ async function retain(given: Case): Promise<string[]> {
   )
   const retentionMs = expiredBelow === undefined ? -1 : NOW_MS - timeAt(expiredBelow)
   const partition = {
-    ...{ leaderEpoch: 4, logStartOffset, highWatermark, recovery: { isActive: isRecovering } },
+    leaderEpoch: 4,
+    logStartOffset,
+    highWatermark,
+    recovery: { isActive: isRecovering },
     rules: { retention: { deletes: true, retentionMs, retentionBytes } },
     log: {
-      ...{ retainedSegments, logStartOffset: local[0], logEndOffset: 60, canRoll: true, roll: () => step('roll') },
+      retainedSegments,
+      logStartOffset: local[0],
+      logEndOffset: 60,
+      canRoll: true,
+      roll: () => step('roll'),
       learnRetentionTime: async (at: number) => {
         await step(`read the time of ${local[at]}`)
         if (given.localTimes === 'unread') retainedSegments[at]!.retentionTimeMs = timeAt(endOf(at) - 1)

@@ -227,7 +227,9 @@ export class SegmentUploader {
       this.#remote.assertLeads(leaderEpoch)
       const range = { startOffset: Math.max(baseOffset, Math.min(copiedEndOffset, endOffset - 1)), endOffset }
       const entry = {
-        ...{ baseOffset, ...range, sizes: copy.sizes },
+        baseOffset,
+        ...range,
+        sizes: copy.sizes,
         epochs: epochsBetween(log.leaderEpochs.entries, range),
         maxTimestamp: merged?.maxTimestamp ?? segment.largestTimestamp ?? -1,
         retentionTimeMs: segment.retentionTimeMs ?? segment.createdMs,

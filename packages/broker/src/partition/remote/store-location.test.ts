@@ -47,7 +47,10 @@ function cluster(topicConfigs: Record<string, string> = {}) {
     const [objects, logger] = [new MemoryObjectStore(), new MemoryLogger()]
     const store = { get: objects.get.bind(objects), list: objects.list.bind(objects) }
     const own = new StoreLocation({
-      ...{ store, logger, brokerId, location },
+      store,
+      logger,
+      brokerId,
+      location,
       image: () => ({ ...image, clusterId: 'c', topicsById }) as unknown as MetadataImage,
       commit: async (changes) => {
         commits.push(changes)

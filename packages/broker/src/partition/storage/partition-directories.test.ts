@@ -50,7 +50,12 @@ async function started({ copies = {}, newer, remembering = [], cordoned = [], lo
   for (const { path, checkpoints } of [a, b])
     if (remembering.includes(path)) checkpoints.highWatermarks.set('t', 10, 40)
   const directories = new PartitionDirectories({
-    ...{ disk, syncs, removals, logger, random, directories: isAlone ? [a] : [a, b] },
+    disk,
+    syncs,
+    removals,
+    logger,
+    random,
+    directories: isAlone ? [a] : [a, b],
     timers: time,
     deleteDelayMs: () => DELAY_MS,
     isCordoned: ({ path }) => cordoned.includes(path),

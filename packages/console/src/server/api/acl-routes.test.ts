@@ -15,8 +15,13 @@ const OPEN = {
 }
 const RULE = { principal: 'User:bob', allow: ['read'], topic: ['orders'] }
 const ENTRY: AclEntry = {
-  ...{ principal: 'User:bob', host: '*', allow: true, operation: 'read' },
-  ...{ resourceType: 'topic', resourceName: 'orders', prefixed: false },
+  principal: 'User:bob',
+  host: '*',
+  allow: true,
+  operation: 'read',
+  resourceType: 'topic',
+  resourceName: 'orders',
+  prefixed: false,
 }
 
 test('the forms offer the operations that the brokers check', () => {

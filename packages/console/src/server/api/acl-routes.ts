@@ -78,8 +78,11 @@ async function explain({ query }: ApiCall, { client }: ApiContext): Promise<Acce
   const host = query.get('host')
   const operation = query.get('operation')
   const question = accessQueryOf(query.get('principal') ?? undefined, {
-    ...{ topic: names('topic'), group: names('group'), transactionalId: names('transactionalId') },
-    ...{ cluster: query.get('cluster') === 'true', memberOf: names('memberOf') },
+    topic: names('topic'),
+    group: names('group'),
+    transactionalId: names('transactionalId'),
+    cluster: query.get('cluster') === 'true',
+    memberOf: names('memberOf'),
     ...(host !== null && { host }),
     ...(operation !== null && { operation }),
   })
@@ -123,13 +126,13 @@ function ruleOf(rule: Fields): Acl[] {
   const unknown = Object.keys(rule).find((name) => !RULE_FIELDS.includes(name))
   if (unknown !== undefined) throw new HttpError(400, `Unknown field "${unknown}": expected ${RULE_FIELDS.join(', ')}`)
   const acls = aclsOf(textIn(rule, 'principal'), {
-    ...{ allow: [...new Set(textsIn(rule, 'allow'))].join(), deny: [...new Set(textsIn(rule, 'deny'))].join() },
-    ...{ topic: textsIn(rule, 'topic'), group: textsIn(rule, 'group') },
+    allow: [...new Set(textsIn(rule, 'allow'))].join(),
+    deny: [...new Set(textsIn(rule, 'deny'))].join(),
+    topic: textsIn(rule, 'topic'),
+    group: textsIn(rule, 'group'),
     transactionalId: textsIn(rule, 'transactionalId'),
-    ...{
-      cluster: flagIn({ cluster: false, ...rule }, 'cluster'),
-      prefix: flagIn({ prefix: false, ...rule }, 'prefix'),
-    },
+    cluster: flagIn({ cluster: false, ...rule }, 'cluster'),
+    prefix: flagIn({ prefix: false, ...rule }, 'prefix'),
     host: textIn({ host: '*', ...rule }, 'host'),
   })
   for (const acl of acls) checkedAcl(acl)

@@ -35,7 +35,10 @@ async function fixture() {
   const set = (resource: ConfigResource, names: readonly string[], value: string) =>
     incrementalAlterConfigs(client, [{ resource, changes: names.map((name) => ({ name, operation: 'set', value })) }])
   return Object.assign(stack.move(), {
-    ...{ cluster, client, console, set },
+    cluster,
+    client,
+    console,
+    set,
     drain: () => console.get<MovePlan>('/moves/plan?drain=2'),
     start: (body: unknown) => console.request('/api/v1/moves', { body }),
     replicas: async () => (await describeTopics(client, ['orders']))[0]!.partitions[0]!.replicas.join(),

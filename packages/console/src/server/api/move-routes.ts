@@ -69,7 +69,12 @@ async function plan({ client, signal }: ApiContext, drain: readonly number[]): P
     const { moves, before, after, kept, leaderless, sharingHost } = planBalance(measured, { drain })
     const isRunning = (id: number): boolean => state.brokers.some((broker) => broker.id === id)
     return {
-      ...{ moves, before, after, kept, sharingHost, hidden },
+      moves,
+      before,
+      after,
+      kept,
+      sharingHost,
+      hidden,
       leaderless: leaderless.length,
       running: running.length,
       offline: after.map(({ broker }) => broker).filter((id) => !drain.includes(id) && !isRunning(id)),

@@ -19,7 +19,10 @@ async function manual(stage: Stage, config: Partial<Api.ConsumerConfig> = {}) {
   const consumer = await stage.subscribed(config)
   await consumer.run({ autoCommit: false, eachMessage: async () => {} })
   const row = (partition: number, offset: number, metadata: string | null = null) => ({
-    ...{ topic: stage.name, partition, offset: `${offset}`, metadata },
+    topic: stage.name,
+    partition,
+    offset: `${offset}`,
+    metadata,
   })
   return { consumer, row }
 }

@@ -63,15 +63,19 @@ export function consumerProgram(choose: Choices, trouble: ConsumerProgram['troub
     actionOf(choose, { trouble, count }),
   ])
   return {
-    ...{ trouble, partitions, count, commits, checks },
+    trouble,
+    partitions,
+    count,
+    commits,
+    checks,
     // A handler that takes no time outruns its commits.
     handlerMs: isSlow ? 300 : choose.of(trouble === 'shutdown' && commits === 'not awaited' ? [0] : [0, 0, 3]),
     config: {
-      ...{
-        sessionTimeout: choose.number(SESSION_MS),
-        rebalanceTimeout: choose.number(choose.of([SESSION_MS, SESSION_MS / 2])),
-      },
-      ...{ heartbeatInterval: 1000, maxWaitTimeInMs: choose.number(200), minBytes: choose.number(1) },
+      sessionTimeout: choose.number(SESSION_MS),
+      rebalanceTimeout: choose.number(choose.of([SESSION_MS, SESSION_MS / 2])),
+      heartbeatInterval: 1000,
+      maxWaitTimeInMs: choose.number(200),
+      minBytes: choose.number(1),
       allowAutoTopicCreation: choose.flag(choose.chance(0.5)),
       retry: { retries, initialRetryTime: 100, maxRetryTime: 400 },
     },

@@ -121,6 +121,7 @@ export class PostgresConnection implements Disposable {
       sslnegotiation: 'postgres',
       enableChannelBinding: usesTls && target.channelBinding !== 'disable',
       stream: () => this.#socket,
+      // tidy-ignore spread: the driver's types lack this option.
       ...{ scramMaxIterations: SCRAM_ITERATIONS_MAX },
     })
     this.#socket.once('connect', () => {

@@ -11,8 +11,12 @@ const NOW_SECONDS = 1_700_000_000
 const CLAIMS = { sub: 'ann', iat: NOW_SECONDS, exp: NOW_SECONDS + 600 }
 const provider = new TestProvider()
 const rules = {
-  ...{ audiences: [], allowsAnyAudience: false, issuer: null },
-  ...{ clockSkewSeconds: 30, subjectClaim: 'sub', scopeClaim: 'scope' },
+  audiences: [],
+  allowsAnyAudience: false,
+  issuer: null,
+  clockSkewSeconds: 30,
+  subjectClaim: 'sub',
+  scopeClaim: 'scope',
 }
 
 const all = readKeySet(provider.keySet())
