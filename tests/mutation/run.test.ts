@@ -31,7 +31,7 @@ test('passes if the tests kill every mutant of a deciding file', async () => {
   assert.equal(exitCode, 0)
 })
 
-test('refuses a mistyped path or budget', async () => {
+test('rejects a mistyped path or budget', async () => {
   assert.match((await mutation('--changed', 'HEAD', 'packages/tabels')).text, /Cannot mutate "packages\/tabels"/)
   assert.match((await mutation(...CHANGE, '--minutes', '5m')).text, /Cannot use --minutes 5m/)
 })

@@ -33,7 +33,7 @@ test("a command connects to the file's bootstrap.servers unless -b is given", as
   }
 })
 
-test('a file and an environment that name different clusters are refused', async () => {
+test('a file and an environment that name different clusters are rejected', async () => {
   const { code, err } = await withFile('bootstrap.servers=file:1', 'topic delete t', 'other:1')
   assert.equal(code, 2)
   assert.match(err, /OTTLA_BOOTSTRAP is other:1, but bootstrap.servers in \/home\/a is file:1/)

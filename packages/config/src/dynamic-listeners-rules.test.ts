@@ -98,7 +98,7 @@ const ROWS: [name: string, value: string, problem: RegExp | null, hasHttps?: tru
 ]
 
 for (const [name, value, problem, hasHttps = false] of ROWS) {
-  test(`a running broker${hasHttps ? ' with HTTPS' : ''} ${problem ? 'refuses' : 'accepts'} ${name}=${value}`, () => {
+  test(`a running broker${hasHttps ? ' with HTTPS' : ''} ${problem ? 'rejects' : 'accepts'} ${name}=${value}`, () => {
     const before = configWith({})
     const change = { before, after: configWith({ [name]: value }), open: before.listeners, hasHttps, names: [name] }
     assert.match(listenerChangeProblem(change) ?? '', problem ?? /^$/)

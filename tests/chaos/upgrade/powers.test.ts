@@ -1,4 +1,4 @@
-/** An upgrade grants nothing: with unchanged settings, the holder of the console's token is refused every change that a release refused. */
+/** An upgrade grants nothing: with unchanged settings, the holder of the console's token is denied every change that a release denied. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -30,7 +30,7 @@ async function send(broker: BrokerProcess, line: string): Promise<Response> {
 }
 
 for (const { name, commit } of releases().filter(({ format }) => format >= FORMAT_MIN)) {
-  test(`what ${name} refused to the users of a console is still refused after the upgrade`, async () => {
+  test(`what ${name} denied to the users of a console is still denied after the upgrade`, async () => {
     const writes: string[] = []
     await using registry = createServer(({ method, url }, response) => {
       if (method !== 'GET') writes.push(`${method} ${url}`)

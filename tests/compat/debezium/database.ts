@@ -32,7 +32,7 @@ export async function startDatabase({ directory, stack, bootstrap, avroConverter
     const programs = (await succeed('pg_config', ['--bindir'])).output.toString().trim()
     const data = directory.of('postgres')
     mkdirSync(data)
-    // PostgreSQL refuses to run as root.
+    // PostgreSQL does not run as root.
     const isRoot = process.getuid!() === 0
     if (isRoot) {
       chmodSync(directory.path, 0o755)

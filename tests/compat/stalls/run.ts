@@ -150,7 +150,7 @@ for (const [index, { recordCount, partitions = 1 }] of ways) {
 }
 
 const table = await Promise.all(rows)
-console.log('| the process stands still | records | client | adapter | kafkajs |\n| --- | --- | --- | --- | --- |')
+console.log('| the process stalls | records | client | adapter | kafkajs |\n| --- | --- | --- | --- | --- |')
 for (const [row, [, { title, recordCount }]] of ways.entries()) {
   const [client, adapter, kafkajs] = table[row]!
   console.log(`| ${title} | ${recordCount} | ${table[row]!.map(cellOf).join(' | ')} |`)

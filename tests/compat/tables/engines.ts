@@ -108,7 +108,7 @@ async function rest(): Promise<void> {
   await rollBack()
   await spark.sql(`DELETE FROM rest.${table} WHERE customer = 9`)
   assert.match(await sync(['--after-rollback', 'replay'], 1), /A replay is not possible/)
-  console.log('rest: a replay after a rollback and a deletion is refused')
+  console.log('rest: a replay after a rollback and a deletion is rejected')
 }
 
 /** A reset of Nessie's branch takes back the offsets together with the rows. */

@@ -1,5 +1,5 @@
 /**
- * The continuous balancer's throttle. It carries marks, so that any later run can tell its own moves and settings from an operator's:
+ * The continuous balancer's throttle. It carries marks, so that a later run can distinguish its own moves and settings from an operator's:
  *
  * - Each of its partitions has the entry `PARTITION:2147483647` in the lists of throttled replicas. No broker has that id.
  * - Its rates end in the digits 777, and are set for single brokers. Any other rate is the operator's, and stays in force.

@@ -98,7 +98,7 @@ test('a lost connection or a busy library keeps the ticket', async () => {
   assert.equal(fetches(), 1)
 })
 
-test('a broker that insists on a security layer is refused', async () => {
+test('a broker that requires a security layer is rejected', async () => {
   await assert.rejects(clientOf().authenticate({ offer: Uint8Array.of(4, 0, 0, 0) }), { isTransient: false })
   const offers = [
     [7, 1, 0, 0],

@@ -74,7 +74,7 @@ test('the reason is reported if the system calls cannot be loaded', () => {
   assert.deepEqual(opened, { sender: null, reason: 'undefined symbol: memfd_create' })
 })
 
-// The contract's socket is full while bytes are buffered, so there the kernel refuses the span anyway.
+// The contract's socket is full while bytes are buffered, so there the kernel rejects the span anyway.
 test('neither a head nor a span overtakes buffered bytes when the socket has room again', ON_LINUX, () => {
   const real = loadSystemCalls()
   const descriptor = 2 ** 30

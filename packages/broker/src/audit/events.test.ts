@@ -72,7 +72,7 @@ test('what is unknown is left out, and an address that OCSF would reject is a na
   assert.deepEqual([gap.message, gap.unmapped], ['why', { broker: 2, run: 'other' }])
 })
 
-test('a login has its mechanism and service, and only a failed one has a reason', () => {
+test('an authentication has its mechanism and service, and only a failed one has a reason', () => {
   const login = (failure: string | null) => encoded({ kind: 'login', actor: ANN, login: { mechanism: 'TLS', failure } })
   const expected = { auth_protocol_id: 99, auth_protocol: 'TLS', service: { name: 'kafka' }, status_detail: 'wrong' }
   assert.partialDeepStrictEqual(login('wrong'), expected)

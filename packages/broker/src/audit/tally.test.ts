@@ -7,7 +7,7 @@ const RUN = { id: 'run', brokerId: 1 }
 const at = (timeMs: number): AuditEvent => ({ what: { kind: 'start' }, timeMs })
 const ownerIn = ({ what }: AuditEvent) => what.kind === 'gap' && / of (.+?) were /.exec(what.gap.message)![1]
 
-test('repetitions become one event that spans them, and the next interval begins anew', () => {
+test('repetitions become one event that spans them, and the next interval starts from scratch', () => {
   const tally = new Tally('logins', RUN)
   const note = (timeMs: number) => tally.note(at(timeMs), { key: 'a', owner: 'ann' })
   assert.deepEqual([1, 2, 3, 4].map(note), [true, false, false, false])

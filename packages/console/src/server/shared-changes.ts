@@ -1,6 +1,6 @@
 /**
  * Decides which changes the console makes with credentials that all its users share: its token, its client certificate, or those of an
- * external registry. Whoever has configured them for one purpose must not find them used for another after an upgrade, so every kind of
+ * external registry. An operator who set them for one purpose must not find them used for another after an upgrade, so every kind of
  * change since 0.4.0 needs `console.shared.changes`. A user with credentials of its own is limited by its ACLs instead.
  */
 import { HttpError, type ServiceSettings } from '@ottla/service'

@@ -49,7 +49,7 @@ const PHRASES: Readonly<Record<string, string>> = {
   Fetch: 'read',
   Produce: 'write to',
 }
-/** The registry's operations are routes, so its changes are told apart by their activity and type. */
+/** The registry's operations are routes, so its changes are distinguished by their activity and type. */
 const REGISTRY_PHRASES: Readonly<Record<string, string>> = {
   'Create subject': 'register a schema for',
   'Update subject-config': 'change the settings of',

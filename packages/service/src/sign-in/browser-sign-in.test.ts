@@ -332,7 +332,7 @@ test('refuses a replayed callback, also with its cookie, and the code of another
   assert.doesNotMatch(`${replayed.cookies}`, /session/)
   const injected = `${(await world.begin()).split('&')[0]}&${(await thief.begin()).split('&')[1]}`
   const again = thief.authorize((await thief.send(injected, { console: world.console() })).headers!['location']!)
-  // A code that is refused starts the sign-in again, but only once.
+  // A code that is rejected starts the sign-in again, but only once.
   assert.match(`${(await thief.send(again.replace('code=code', 'code=other'))).body}`, /invalid_grant/)
   assert.doesNotMatch(thief.cookie, /session/)
 })
@@ -494,7 +494,7 @@ test('a large session of 0.5.0 opens, and the next one replaces it', async () =>
   assert.doesNotMatch(world.cookie, /session-\d=/)
 })
 
-test('a login that was left overnight starts again, but a browser without cookies does not loop', async () => {
+test('a sign-in that was left overnight starts again, but a browser without cookies does not loop', async () => {
   const world = new World()
   const restart = async (callback: string) => world.authorize((await world.send(callback)).headers!['location']!)
   let callback = await world.begin('/topics/a')

@@ -131,7 +131,7 @@ test('the name is the first claim that has one, and the lifetime is unlimited un
   assert.equal((await providerWith().complete()).lifetimeMs, Number.POSITIVE_INFINITY)
 })
 
-test('only an expired code or login page is worth another attempt, and a server error is an outage', async () => {
+test('only an expired code or sign-in page is worth another attempt, and a server error is an outage', async () => {
   const refusal = (error: string, status = 400) => providerWith({ status, tokens: { error } }).complete()
   const failures = await Promise.all(
     [

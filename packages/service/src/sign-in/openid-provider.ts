@@ -32,7 +32,7 @@ export interface Tokens {
   readonly name: string | null
 }
 
-/** The code of a sign-in whose authorization code, or whose login page at Keycloak, has expired. Another attempt can succeed. */
+/** The code of a sign-in whose authorization code, or whose sign-in page at Keycloak, has expired. Another attempt can succeed. */
 export const STALE = 'STALE_SIGN_IN'
 const METADATA_AGE_MS_MAX = 10 * 60_000
 /** Anyone can cause a token request, by starting a sign-in and inventing a code. */

@@ -10,7 +10,7 @@ const RESERVE_SHARE = 0.1
 export interface CheckerOptions {
   /** How long a broker may give a stale view of the cluster. */
   readonly noticeMs: number
-  /** The topics whose replication factor nobody else changes. */
+  /** The topics whose replication factor no operator changes. */
   readonly steadyTopics: readonly string[]
 }
 

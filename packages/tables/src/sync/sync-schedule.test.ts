@@ -62,7 +62,7 @@ function scripted(...outcomes: (boolean | Error)[]): Turn {
   }
 }
 
-test('a backlog is read without a pause, and failures back off, anew after each success', async (t) => {
+test('a backlog is read without a pause, and failures back off, from scratch after each success', async (t) => {
   const outage = new Error('Down')
   await using run = await start(t, scripted(false, true, outage, outage, true, outage, true))
   await run.time.run(4_500)
@@ -111,7 +111,7 @@ test('with a pattern, a deleted topic is dropped and found again, and a stopped 
   assert.equal(run.state.hasEnded, false)
 })
 
-test('at most four tables are written at once, and each is told its share of the memory', async (t) => {
+test('at most four tables are written at once, and each receives its share of the memory', async (t) => {
   for (const [named, expected] of [
     [
       ['a', 'b'],

@@ -247,7 +247,7 @@ for (const kind of KINDS) {
       assert.deepEqual([...(await lake.open({ afterRollback: 'skip' })).state.offsets], [[0, 4]])
     })
 
-    test('a replay is refused if it could bring back deleted rows', async () => {
+    test('a replay is rejected if it could bring back deleted rows', async () => {
       type Step = (lake: Lake, table: TopicTable, first: Snapshot) => Promise<unknown>
       const add: Step = (lake, table) => lake.add(table, 1)
       const erase: Step = (lake) => lake.addDeletes(0)
@@ -272,7 +272,7 @@ for (const kind of KINDS) {
       }
     })
 
-    test('a skip is refused if the current snapshot has more than the offsets say', async () => {
+    test('a skip is rejected if the current snapshot has more than the offsets say', async () => {
       const { lake, snapshots } = await filled()
       await lake.rollBackTo(snapshots[0]!)
       await lake.open({ afterRollback: 'replay' })

@@ -24,7 +24,7 @@ export interface OpenOptions {
   readonly rejectedLayout: Layout
   /**
    * Accepts a rollback that is found on opening. `replay` continues from the offsets of the current snapshot, and so writes the removed
-   * records again. `skip` continues from the last committed offsets, and so leaves them out. A remedy that is not safe is refused.
+   * records again. `skip` continues from the last committed offsets, and so leaves them out. A remedy that is not safe is rejected.
    */
   readonly afterRollback?: 'replay' | 'skip' | undefined
   readonly restoreColumns?: RestoreColumns
@@ -58,7 +58,7 @@ export interface TableState {
   readonly schema: Schema
   /** New fields take the ids above this one. */
   readonly lastColumnId: number
-  /** The columns by which the table is partitioned or sorted. Iceberg's Java library refuses a table in which one was replaced. */
+  /** The columns by which the table is partitioned or sorted. Iceberg's Java library rejects a table in which one was replaced. */
   readonly pinnedIds: ReadonlySet<number>
   readonly properties: Readonly<Record<string, string>>
 }

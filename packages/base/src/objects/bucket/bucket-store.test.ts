@@ -86,7 +86,7 @@ test('a download returns the bytes of one version, even from a service that igno
   assert.equal((await download('past-end', whole()))[0], 'nnnn new')
 })
 
-test('a download takes no other range for its own, no more than it asked for, and gives up on short responses', async () => {
+test('a download takes no other range for its own, no more than it asked for, and fails after repeated short responses', async () => {
   for (const wrong of [
     response('1', 'bytes 0-3/9', 'abcd'),
     response('1', undefined, 'abcd'),
@@ -123,7 +123,7 @@ test('a condition that a request would drop is a bug, and stores nothing', async
     await assert.rejects(storeOf().store.put('a', SMALL, condition), { name: 'AssertionError' })
 })
 
-test('a service that ignores a condition, or refuses the probe, gets no object', async () => {
+test('a service that ignores a condition, or rejects the probe, gets no object', async () => {
   const honoring = (
     isHonored: (condition: { ifMatch?: string | undefined; onlyIfAbsent?: boolean | undefined }) => boolean,
   ) =>

@@ -72,7 +72,7 @@ test('a reply that is cut off or endless is not taken for a whole one', async (t
   assert.equal((await client.send(GET)).text, 'third')
 })
 
-test('a range without a version is refused and its connection closed, as is an entry of a listing without a field', async (t) => {
+test('a range without a version is rejected and its connection closed, as is an entry of a listing without a field', async (t) => {
   const response = await (await clientOf(t, [{ body: 'a' }])).client.open(GET)
   assert.throws(() => rangeResponseOf(response, { header: 'etag', term: 'ETag' }), /returned no ETag/)
   assert.ok(response.destroyed)

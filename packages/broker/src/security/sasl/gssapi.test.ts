@@ -36,7 +36,7 @@ test('a client is a user only after its signed choice, and its token may be over
   })
 })
 
-test('a client that chooses a security layer is rejected, and told why', async () => {
+test('a client that chooses a security layer is rejected with the reason', async () => {
   const { kerberos, first, choiceOf, next } = await start()
   kerberos.isMutual = false
   await next(first)

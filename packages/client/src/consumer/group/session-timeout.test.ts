@@ -61,7 +61,7 @@ for (const answer of [null, '0', 'soon', new ProtocolError('GROUP_AUTHORIZATION_
   })
 }
 
-test('after a retriable error, the next heartbeat asks again', async () => {
+test('after a retriable error, the next heartbeat retries', async () => {
   const { after } = timeoutOf(new ProtocolError('NOT_COORDINATOR'), '7000')
   assert.deepEqual([await after(0), await after(1), await after(1)], [45_000, 45_000, 7_000])
 })
