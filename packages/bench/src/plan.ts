@@ -1,7 +1,9 @@
 /** The list of all rows, and the selection of a run. */
 import type { Row } from './row.ts'
 import { aclRows } from './rows/acl-rows.ts'
+import { cappedRows } from './rows/capped-rows.ts'
 import { clusterRows } from './rows/cluster-rows.ts'
+import { compactionRows } from './rows/compaction-rows.ts'
 import { diskRows } from './rows/disk-rows.ts'
 import { floorRows } from './rows/floor-rows.ts'
 import { footprintRows } from './rows/footprint-rows.ts'
@@ -29,7 +31,9 @@ const GROUPS = [
   readRows,
   latencyRows,
   (field: Field) => steadyRows(field, ONE_BROKER_CURVE),
+  cappedRows,
   replicatedRows,
+  compactionRows,
   footprintRows,
   clusterRows,
   sizingRows,

@@ -32,6 +32,7 @@ async function start(bench: Workbench, system: System, options: StartOptions): P
     ...SETTINGS,
     ...(isComplete ? await tlsSettings(bench) : {}),
     ...(options.replicatesOverTls === true ? await interBrokerTlsSettings(bench) : {}),
+    ...options.settings,
   }
   const firstPorts = await reserveKafkaPorts()
   const starting = Array.from({ length: brokers }, async (_, index) => {

@@ -16,7 +16,7 @@ export interface StartOptions {
   readonly brokers?: number
   /** Whether the brokers connect to each other through the TLS listener. It needs `isComplete`. */
   readonly replicatesOverTls?: boolean
-  /** Further settings of each broker. Only Ottla takes them. */
+  /** Further settings of each broker. */
   readonly settings?: Settings
 }
 
