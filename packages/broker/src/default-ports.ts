@@ -46,7 +46,7 @@ export function portsFor(options: StartOptions): BrokerPorts {
     },
     openEmbeddedStore: async (directory) =>
       ports.disk.exists(`${directory}/${STORE_FILE_NAME}`) ? await openDiskStore(directory, ports) : null,
-    openObjects,
+    openObjects: (location) => openObjects(location, ports),
     features: SUPPORTED_FEATURES,
     openFilesMax,
     descriptors,
@@ -75,9 +75,9 @@ function openThreads({ disk, clock, timers }: ThreadPorts, { isBackground = fals
 }
 
 /** Opens the object store. Its module is loaded lazily, because most brokers have no object store. */
-async function openObjects(location: string) {
-  const { openConfiguredObjects } = await import('@ottla/config/object-store')
-  return openConfiguredObjects(location)
+async function openObjects(location: string, { logger }: BrokerPorts) {
+  const { openBrokerObjects } = await import('@ottla/config/object-store')
+  return openBrokerObjects(location, logger)
 }
 
 async function openGssapi() {

@@ -2,7 +2,11 @@
 
 import { decodeText, MissingModuleError } from '@ottla/base'
 import { DiskError, NodeDisk } from '@ottla/base/disk'
+import type { Logger } from '@ottla/base/logging'
 import { ObjectEnvironmentError, type ObjectStore } from '@ottla/base/objects'
+import { ThreadedUploads } from '@ottla/base/objects/threaded'
+import { nodeBackgroundThreads } from '@ottla/base/threads'
+import { systemTimers } from '@ottla/base/time'
 import { secureContextProblem } from '@ottla/base/tls'
 import { ConfigError } from './load.ts'
 import { type ObjectStoreLocation, parseObjectStore } from './object-store-location.ts'
@@ -21,6 +25,19 @@ export async function openConfiguredObjects(text: string, options: OpenOptions =
     const isSetup = error instanceof MissingModuleError || error instanceof ObjectEnvironmentError
     throw isSetup ? new ConfigError([`Cannot use "object.store": ${error.message}`]) : error
   }
+}
+
+/** Like `openConfiguredObjects`, but large files are uploaded to a bucket by a thread with a low priority. */
+export async function openBrokerObjects(text: string, logger: Logger): Promise<ObjectStore> {
+  const store = await openConfiguredObjects(text)
+  // A directory store already copies in the thread pool, and computes no hashes.
+  if (parseObjectStore(text).type === 'directory') return store
+  const module = new URL('./upload-thread.ts', import.meta.url)
+  return new ThreadedUploads(store, {
+    startThread: (handlers) => nodeBackgroundThreads.start(module, { data: text, ...handlers }),
+    logger,
+    timers: systemTimers,
+  })
 }
 
 async function open(location: ObjectStoreLocation, options: OpenOptions): Promise<ObjectStore> {

@@ -9,6 +9,7 @@
  * - A key consists of names separated by `/`. A key with other keys below it (`a` and `a/b`) cannot be an object.
  */
 import { assert } from '../assert.ts'
+import type { DiskFile } from '../disk/disk.ts'
 
 export interface ObjectStore extends AsyncDisposable {
   /**
@@ -64,6 +65,8 @@ export interface ObjectSource {
    * ranges concurrently. Resolves with the number of bytes read, which must be `into.length`.
    */
   read(into: Uint8Array, position: number): Promise<number>
+  /** Set if the content starts with the first `bytes` of an open file, so that another thread can read them. */
+  readonly start?: { readonly file: DiskFile; readonly bytes: number }
 }
 
 export interface PutOptions {

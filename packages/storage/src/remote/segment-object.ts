@@ -114,7 +114,8 @@ export async function copySegment(
     aborted: parts.aborted.size,
     producers: parts.producers.size,
   }
-  const source = joined([parts.log, parts.offsetIndex, parts.timeIndex, parts.aborted, parts.producers])
+  const content = joined([parts.log, parts.offsetIndex, parts.timeIndex, parts.aborted, parts.producers])
+  const source = merged === null ? { ...content, start: { file: segment.file, bytes: log.size } } : content
   return { source, sizes, [Symbol.dispose]: () => abortedFile?.close() }
 }
 

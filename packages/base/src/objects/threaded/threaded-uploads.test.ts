@@ -1,0 +1,204 @@
+/** Both sides run in this thread, on real files. packages/config/src/upload-thread.test.ts runs the real thread. */
+import assert from 'node:assert/strict'
+import { fstatSync, mkdtempSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { deferred } from '../../deferred.ts'
+import { NodeDisk } from '../../disk/node-disk.ts'
+import { MemoryLogger } from '../../testing/memory-logger.ts'
+import { MemoryObjectStore } from '../../testing/memory-object-store.ts'
+import { PART_BYTES } from '../bucket/part-buffers.ts'
+import { type ObjectSource, ObjectSourceError, type ObjectStore, ObjectStoreError } from '../object-store.ts'
+import { END_MS_MAX, REST_BYTES_MAX, serveUploads, ThreadedUploads } from './threaded-uploads.ts'
+import type { UploadStart } from './upload-messages.ts'
+
+const BYTES = PART_BYTES + 1
+const CONTENT = Buffer.alloc(BYTES + 100, 'a segment, ')
+const REST = Buffer.from('its indexes')
+
+function fixture(t: TestContext, { put, canStart = true }: { put?: ObjectStore['put']; canStart?: boolean } = {}) {
+  const directory = mkdtempSync(join(tmpdir(), 'ottla-uploads-'))
+  const path = join(directory, 'segment')
+  writeFileSync(path, CONTENT)
+  const file = new NodeDisk().open(path)
+  t.after(() => {
+    file.close()
+    rmSync(directory, { recursive: true })
+  })
+  const onLoop = new MemoryObjectStore()
+  const inThread = new MemoryObjectStore()
+  const logger = new MemoryLogger()
+  const started = deferred<UploadStart>()
+  const thread = { starts: 0, hasExited: false, fail: (_error: Error) => {}, timeOut: () => {} }
+  const store = new ThreadedUploads(onLoop, {
+    logger,
+    timers: {
+      after: (delayMs, run) => {
+        assert.equal(delayMs, END_MS_MAX)
+        thread.timeOut = run
+        return { cancel() {} }
+      },
+    },
+    startThread: ({ onMessage, onFailure }) => {
+      if (!canStart) throw new Error('no threads')
+      thread.starts++
+      thread.fail = onFailure
+      const host = { data: null, post: onMessage, onMessage: (_message: unknown) => {} }
+      serveUploads(host, Promise.resolve(put === undefined ? inThread : { put }))
+      return {
+        post: (message) => {
+          started.resolve(message as UploadStart)
+          host.onMessage(message)
+        },
+        keepProcess() {},
+        async [Symbol.asyncDispose]() {
+          thread.hasExited = true
+        },
+      }
+    },
+  })
+  const sourceOf = (bytes = BYTES, rest = REST): ObjectSource => {
+    const whole = Buffer.concat([CONTENT.subarray(0, bytes), rest])
+    return { size: whole.length, start: { file, bytes }, read: async (into, at) => whole.copy(into, 0, at) }
+  }
+  return { store, onLoop, inThread, logger, thread, path, file, sourceOf, started: started.promise }
+}
+
+async function keysOf(store: ObjectStore): Promise<string[]> {
+  return (await store.list('')).map(({ key }) => key)
+}
+
+async function assertStored(store: ObjectStore, key: string): Promise<void> {
+  const { content } = await store.get(key, { position: 0, bytesMax: 2 * BYTES })
+  assert.ok(content.equals(Buffer.concat([CONTENT.subarray(0, BYTES), REST])))
+}
+
+function isOpen(descriptor: number): boolean {
+  try {
+    return fstatSync(descriptor).size === CONTENT.length
+  } catch {
+    return false
+  }
+}
+
+const untilAborted: ObjectStore['put'] = async (_key, _source, options) => {
+  const aborted = deferred<string>()
+  const signal = options!.signal!
+  signal.throwIfAborted()
+  signal.addEventListener('abort', () => aborted.reject(signal.reason))
+  return await aborted.promise
+}
+
+test('one thread uploads the start of each large file with the rest of its source, and the file is closed', async (t) => {
+  const { store, onLoop, inThread, thread, sourceOf, started } = fixture(t)
+  const version = await store.put('a', sourceOf())
+  await store.put('b', sourceOf())
+  await assertStored(inThread, 'a')
+  assert.equal(version, (await inThread.get('a', { position: 0, bytesMax: 1 })).version)
+  assert.deepEqual([await keysOf(inThread), await keysOf(onLoop), thread.starts], [['a', 'b'], [], 1])
+  assert.equal(isOpen((await started).descriptor), false)
+  await store[Symbol.asyncDispose]()
+  assert.equal(thread.hasExited, true)
+})
+
+test('the thread reads any range of the object', async (t) => {
+  const pieces: string[] = []
+  const put: ObjectStore['put'] = async (_key, source) => {
+    for (const position of [BYTES - 4, BYTES - 2, BYTES, BYTES + 4]) {
+      const into = Buffer.alloc(4)
+      pieces.push(`${await source.read(into, position)} ${into}`)
+    }
+    return 'v'
+  }
+  const { store, sourceOf } = fixture(t, { put })
+  await store.put('a', sourceOf())
+  const end = CONTENT.toString('latin1', BYTES - 4, BYTES)
+  assert.deepEqual(pieces, [`4 ${end}`, `4 ${end.slice(2)}it`, '4 its ', '4 inde'])
+})
+
+test('small, conditional and other uploads, and all other calls, go to the store itself', async (t) => {
+  const { store, onLoop, thread, sourceOf } = fixture(t)
+  const { start: _, ...withoutFile } = sourceOf()
+  const version = await store.put('small', sourceOf(PART_BYTES))
+  await store.put('small', sourceOf(), { ifMatch: version })
+  await store.put('new', sourceOf(), { onlyIfAbsent: true })
+  await store.put('long-rest', sourceOf(BYTES, Buffer.alloc(REST_BYTES_MAX + 1)))
+  await store.put('no-file', withoutFile)
+  await assertStored(store, 'small')
+  await store.delete(['small'])
+  assert.deepEqual([await keysOf(store), thread.starts], [['long-rest', 'new', 'no-file'], 0])
+  assert.deepEqual(await keysOf(onLoop), await keysOf(store))
+})
+
+test('a file that was renamed or replaced is uploaded through its source', async (t) => {
+  const { store, onLoop, thread, path, sourceOf } = fixture(t)
+  renameSync(path, `${path}.deleted`)
+  await store.put('renamed', sourceOf())
+  writeFileSync(path, Buffer.alloc(BYTES))
+  await store.put('replaced', sourceOf())
+  await assertStored(onLoop, 'renamed')
+  await assertStored(onLoop, 'replaced')
+  assert.equal(thread.starts, 0)
+})
+
+test("the store's failure keeps its kind, and a truncated file is a failure of the source", async (t) => {
+  const denied = fixture(t, { put: () => Promise.reject(new ObjectStoreError('No access', 'denied')) })
+  await assert.rejects(denied.store.put('a', denied.sourceOf()), { failure: 'denied', message: 'No access' })
+  const { store, inThread, path, sourceOf } = fixture(t)
+  truncateSync(path, BYTES - 1)
+  await assert.rejects(store.put('a', sourceOf()), ObjectSourceError)
+  assert.deepEqual(await keysOf(inThread), [])
+})
+
+test("the thread's descriptor outlives the caller's until the thread has responded, and is not read afterwards", async (t) => {
+  const mayEnd = deferred<void>()
+  const begun = deferred<ObjectSource>()
+  const put: ObjectStore['put'] = async (key, source, options) => {
+    begun.resolve(source)
+    return await untilAborted(key, source, options).finally(() => mayEnd.promise)
+  }
+  const { store, onLoop, file, sourceOf } = fixture(t, { put })
+  const aborting = new AbortController()
+  const uploading = store.put('a', sourceOf(), { signal: aborting.signal })
+  const source = await begun.promise
+  aborting.abort(new Error('too late'))
+  file.close()
+  const into = Buffer.alloc(9)
+  await source.read(into, 0)
+  assert.equal(`${into}`, 'a segment')
+  mayEnd.resolve()
+  await assert.rejects(uploading, /too late/)
+  await assert.rejects(source.read(into, 0), /must not be read after its upload/)
+  assert.deepEqual(await keysOf(onLoop), [])
+})
+
+test('after the thread has failed, the event loop performs its uploads and all later ones', async (t) => {
+  const { store, onLoop, logger, thread, sourceOf, started } = fixture(t, { put: untilAborted })
+  const uploading = store.put('a', sourceOf())
+  await started
+  thread.fail(new Error('out of memory'))
+  await uploading
+  await store.put('b', sourceOf())
+  await assertStored(onLoop, 'a')
+  assert.deepEqual([await keysOf(onLoop), thread.starts, logger.lines.length], [['a', 'b'], 1, 1])
+  const threadless = fixture(t, { canStart: false })
+  await threadless.store.put('a', threadless.sourceOf())
+  await assertStored(threadless.onLoop, 'a')
+})
+
+test('disposal aborts the uploads, and ends a thread that does not respond', async (t) => {
+  const polite = fixture(t, { put: untilAborted })
+  const aborted = assert.rejects(polite.store.put('a', polite.sourceOf()), { failure: 'unavailable' })
+  await polite.started
+  await polite.store[Symbol.asyncDispose]()
+  await aborted
+  const { store, thread, sourceOf, started } = fixture(t, { put: () => deferred<string>().promise })
+  const abandoned = assert.rejects(store.put('a', sourceOf()), { failure: 'unavailable' })
+  const { descriptor } = await started
+  const disposing = store[Symbol.asyncDispose]()
+  assert.deepEqual([thread.hasExited, isOpen(descriptor)], [false, true])
+  thread.timeOut()
+  await Promise.all([disposing, abandoned])
+  assert.deepEqual([thread.hasExited, isOpen(descriptor)], [true, false])
+})

@@ -1,0 +1,24 @@
+/** The messages between threaded-uploads.ts and its thread (serve-uploads.ts). */
+import type { ObjectFailure } from '../object-store.ts'
+
+export interface UploadStart {
+  readonly kind: 'start'
+  readonly id: number
+  readonly key: string
+  /** The object has the first `fileBytes` of this file, and then `rest`. The descriptor stays open until the thread has responded. */
+  readonly descriptor: number
+  readonly fileBytes: number
+  readonly rest: Uint8Array
+}
+
+export type UploadRequest = UploadStart | { readonly kind: 'abort'; readonly id: number }
+
+/** The failure `source` means that the file could not be read. */
+export type UploadOutcome =
+  | { readonly version: string }
+  | { readonly failure: ObjectFailure | 'source'; readonly message: string }
+
+export interface UploadResponse {
+  readonly id: number
+  readonly outcome: UploadOutcome
+}
