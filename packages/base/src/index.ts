@@ -37,6 +37,7 @@ export { PropertiesError, type Property, parseProperties } from './properties.ts
 export { type Random, randomUuid, seededRandom, systemRandom } from './random.ts'
 export { allocateForReads, readMemoryIn } from './read-memory.ts'
 export { isBytes, isError, isMap, isPromise, isSet } from './realms.ts'
+export { renewedIfEmpty } from './renewed-if-empty.ts'
 export { SampledLimit, type SharedLimit } from './sampled-limit.ts'
 export { Semaphore } from './semaphore.ts'
 export { decodeText, markedEncoding, textEncoding } from './text-file-decoding.ts'

@@ -18,7 +18,7 @@
  */
 
 import { basename } from 'node:path'
-import { Counter } from '@ottla/base'
+import { Counter, renewedIfEmpty } from '@ottla/base'
 import { DiskError, type Writeback } from '@ottla/base/disk'
 import { taskFields } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
@@ -126,7 +126,7 @@ export class Journal {
   readonly #pacer: WritebackPacer
   readonly #group = new GroupBuffer()
   /** The logs that are waiting for the next group commit, in request order. */
-  readonly #due = new Set<JournaledLog>()
+  #due = new Set<JournaledLog>()
   #current: JournalFile | null = null
   #zeros: Buffer | null = null
   #isScheduled = false
@@ -282,6 +282,7 @@ export class Journal {
       logs.push(log)
       file!.logs.set(logKey, log)
     }
+    this.#due = renewedIfEmpty(this.#due)
     if (file === null) return
     const groupBytes = this.#group.bytes
     const isDurable = logs.length === 0 || (await this.#commit(file))

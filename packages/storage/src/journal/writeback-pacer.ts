@@ -5,6 +5,7 @@
  * After each group, the pacer starts the writeback of about as many bytes as the group had. Where that is unavailable, it flushes one log at
  * a time instead. No decision depends on the pacer: a checkpoint flushes every log, whatever the pacer has done.
  */
+import { renewedIfEmpty } from '@ottla/base'
 import type { Writeback } from '@ottla/base/disk'
 
 /** An fsync also commits the file system's metadata, so it takes a larger step. */
@@ -22,7 +23,7 @@ export class WritebackPacer {
   readonly #writeback: Writeback | undefined
   readonly #stepBytes: number
   /** The logs that have reached the step, in that order. */
-  readonly #due = new Set<PacedLog>()
+  #due = new Set<PacedLog>()
   #isFlushing = false
 
   constructor(writeback: Writeback | undefined, stepBytes: number) {
@@ -40,6 +41,7 @@ export class WritebackPacer {
       this.#due.delete(log)
       budget -= this.#writeBack(log)
     }
+    this.#due = renewedIfEmpty(this.#due)
   }
 
   /** Returns the number of bytes whose writeback has started. A log that is skipped becomes due again with its next group. */

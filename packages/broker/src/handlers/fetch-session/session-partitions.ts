@@ -10,7 +10,7 @@
  * partitions.
  */
 
-import { assert } from '@ottla/base'
+import { assert, renewedIfEmpty } from '@ottla/base'
 import type { ResponseInputOf } from '@ottla/protocol'
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import type { ImpliedProgress } from '../../partition/leader/leader-epoch-state.ts'
@@ -329,6 +329,7 @@ export class SessionPartitions {
     partition.idleResponse = response
     this.#due ??= new Set(this.#all.values())
     this.#due.delete(partition)
+    this.#due = renewedIfEmpty(this.#due)
   }
 
   /** Called when the partition has changed, so there may be more to read. */

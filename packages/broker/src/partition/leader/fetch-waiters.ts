@@ -4,6 +4,7 @@
  * - share partitions;
  * - coordinators, which wait for the high watermark (coordinator/runtime/machine-runner.ts).
  */
+import { renewedIfEmpty } from '@ottla/base'
 import type { PartitionListener } from './partition-requests.ts'
 
 export class FetchWaiters {
@@ -21,7 +22,7 @@ export class FetchWaiters {
   }
 
   remove(waiter: PartitionListener): void {
-    this.#waiters?.delete(waiter)
+    if (this.#waiters?.delete(waiter)) this.#waiters = renewedIfEmpty(this.#waiters)
   }
 
   wake(): void {
