@@ -6,17 +6,16 @@
  * npm run build && npm run interop -- file-ranges [sendfile|disabled|oldest …]
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { type Client, openClient } from '@ottla/client'
 import { createTopics, deleteRecords, incrementalAlterConfigs } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { batchesIn, checkCrc, readRecords } from '@ottla/protocol/records'
 import { kafkaJars } from '../support/apache-kafka.ts'
 import { BrokerCluster, untilIsr } from '../support/broker-cluster.ts'
+import { Child } from '../support/child.ts'
 import { sendHttp } from '../support/http-call.ts'
 import { BUILT_OTTLA, NODE26 } from '../support/processes.ts'
 import { waitUntil } from '../support/wait-until.ts'
@@ -77,13 +76,13 @@ class Received {
 
 /** Starts a consumer that prints the offset and the value of each record. */
 function consume(command: string, args: readonly string[], { lastEpoch }: Event) {
-  const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'ignore'] })
   const received = new Received()
-  createInterface(child.stdout).on('line', (line) => {
+  const onLine = (line: string): void => {
     const [, offset, value] = /^Offset:(\d+)\t(.*)$/.exec(line) ?? []
     if (offset !== undefined) received.add(Number(offset), value!, [0, lastEpoch])
-  })
-  return { command, child, received, [Symbol.dispose]: () => void child.kill('SIGKILL') }
+  }
+  const child = new Child([command, ...args], { stderr: 'ignore', onLine })
+  return { command, child, received, [Symbol.dispose]: () => child.signal('SIGKILL') }
 }
 
 function kcatArguments({ cluster, topic }: Run): string[] {
@@ -174,13 +173,13 @@ async function check(run: Run, event: Event, { hasSendfile }: { hasSendfile: boo
   using java = consume('java', await javaArguments(run), event)
   const consumers = [kcat, java]
   await waitUntil('the first record', () => consumers.every(({ received }) => received.offsets.has(0)))
-  for (const { child } of consumers) child.kill('SIGSTOP')
+  for (const { child } of consumers) child.signal('SIGSTOP')
   await produce(run, { from: 1, to: RECORDS, epoch: 0 })
   const ranges = await metricOf(run, 'ottla_file_ranges')
   await event.happen(run)
   await untilIsr(client, topic, [LEADER, FOLLOWER])
   const revoked = await metricOf(run, 'ottla_file_range_revocations_total{reason="truncated"}')
-  for (const { child } of consumers) child.kill('SIGCONT')
+  for (const { child } of consumers) child.signal('SIGCONT')
   await waitUntil('the last record', () => consumers.every(({ received }) => received.offsets.has(RECORDS - 1)))
   for (const { command, received } of consumers) received.assertComplete(command, event)
   for (const id of cluster.ids) storedRecords(run, id, event).assertComplete(`broker ${id}`, event)

@@ -1,13 +1,12 @@
 /** Runs the gateway's users behind Debian's nginx: syslog-ng with the manual's configuration, a signed webhook, and a page in Chromium. */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
 import { createHmac } from 'node:crypto'
-import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
 import { test } from 'node:test'
 import { gatewayToken } from '@ottla/client/gateway-token'
 import { chromium } from 'playwright-core'
 import { BrokerProcess } from '../support/broker-process.ts'
+import { Child } from '../support/child.ts'
 import { CHROMIUM, needs } from '../support/debian.ts'
 import { sendHttp } from '../support/http-call.ts'
 import { manualBlocks } from '../support/manual-blocks.ts'
@@ -24,14 +23,8 @@ function blockOf(language: string): string {
 }
 
 function background(command: string, args: readonly string[]): AsyncDisposable {
-  const child = spawn(command, args, { stdio: ['ignore', 'ignore', 'inherit'] })
-  const exited = once(child, 'exit')
-  return {
-    async [Symbol.asyncDispose]() {
-      child.kill()
-      await exited
-    },
-  }
+  const child = new Child([command, ...args], { stdout: 'ignore', stderr: 'inherit' })
+  return { [Symbol.asyncDispose]: async () => void (await child.stop()) }
 }
 
 async function openProxy() {

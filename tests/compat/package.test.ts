@@ -4,8 +4,6 @@
  * version.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { copyFileSync, existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { dirname, join } from 'node:path'
@@ -15,6 +13,7 @@ import { useKeys } from '@ottla/base/testing/s3-fixture.ts'
 import { BUCKET, S3Server } from '@ottla/base/testing/s3-server.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { CertificateAuthority } from '../support/certificates.ts'
+import { Child } from '../support/child.ts'
 import { needs } from '../support/debian.ts'
 import { modulesOfStart, UNUSED_OF_NODE } from '../support/loaded-modules.ts'
 import { BUILT_OTTLA, OTTLA, REPOSITORY, run, succeed } from '../support/processes.ts'
@@ -393,14 +392,13 @@ for (const [library, store] of [
 
 test('third-party clients can use a broker started by npx', needsKcat, async () => {
   const args = ['ottla', 'start', '--data', user.of('data'), '--listen', '127.0.0.1:0', '--end-with-stdin']
-  const npx = spawn('npx', args, { cwd: user.path, stdio: ['pipe', 'pipe', 'inherit'] })
-  const [ready] = await Promise.race([once(npx.stdout, 'data'), once(npx, 'close')])
-  const bootstrap = /^ready kafka:\/\/(\S+)/.exec(`${ready}`)![1]!
+  const npx = new Child(['npx', ...args], { cwd: user.path, stdin: 'pipe', stderr: 'inherit' })
+  const bootstrap = (await npx.untilPrinted(/^ready kafka:\/\/(\S+)/))[1]!
   await succeed('kcat', ['-b', bootstrap, '-P', '-t', 'greetings'], { input: 'hello again\n' })
   const read = await succeed('kcat', ['-b', bootstrap, '-C', '-t', 'greetings', '-e', '-q'])
   assert.equal(read.output.toString(), 'hello again\n')
-  npx.stdin.end()
-  assert.deepEqual(await once(npx, 'close'), [0, null])
+  npx.endInput()
+  assert.deepEqual(await npx.exited, { exitCode: 0, signal: null })
 })
 
 test('a TypeScript application compiles in strict mode and runs, and the documented transaction example compiles', async () => {

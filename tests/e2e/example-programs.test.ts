@@ -3,15 +3,13 @@
  * verified on the broker.
  */
 import assert from 'node:assert/strict'
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { Broker } from '@ottla/broker'
 import { type Admin, Kafka } from '@ottla/client/kafka'
+import { Child } from '../support/child.ts'
 import { BUILT_OTTLA, NODE26, REPOSITORY, run, succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
-import { waitUntil } from '../support/wait-until.ts'
 
 const user = new TempDirectory('programs')
 let broker: Broker
@@ -58,30 +56,13 @@ async function valuesOf(topic: string): Promise<string[]> {
 }
 
 /** A program that runs until it gets SIGTERM, as in a deployment. */
-class Service {
-  readonly #process: ChildProcess
-  output = ''
-
+class Service extends Child {
   constructor(program: string) {
-    this.#process = spawn(NODE26, [program], { cwd: user.path, env: { ...process.env, ...env } })
-    this.#process.stdout!.on('data', (chunk) => {
-      this.output += chunk
-    })
-    this.#process.stderr!.pipe(process.stderr)
+    super([NODE26, program], { cwd: user.path, env, stdin: 'pipe', stderr: 'inherit' })
   }
 
-  /** Resolves when the condition holds. Rejects if the program exits first. */
-  async until(holds: () => boolean | Promise<boolean>): Promise<void> {
-    await waitUntil('the program', async () => {
-      if (await holds()) return true
-      if (this.#process.exitCode !== null) throw new Error(`The program exited with code ${this.#process.exitCode}`)
-      return false
-    })
-  }
-
-  async stop(): Promise<void> {
-    this.#process.kill('SIGTERM')
-    assert.deepEqual(await once(this.#process, 'close'), [0, null])
+  async stopCleanly(): Promise<void> {
+    assert.deepEqual(await this.stop(), { exitCode: 0, signal: null })
   }
 }
 
@@ -102,7 +83,7 @@ test('the example programs pass the strictest type checks', async () => {
 
 test('web-server.ts responds once an order is stored, and exactly-once.ts creates one invoice per order', async () => {
   const server = new Service('web-server.ts')
-  await server.until(() => server.output.endsWith('\n'))
+  await server.untilPrinted(/\n$/)
   const { port } = JSON.parse(server.output)
   const orders = Array.from({ length: 20 }, (_, index) => `order ${index + 10}`)
   const responses = orders.map(async (body) => {
@@ -110,12 +91,12 @@ test('web-server.ts responds once an order is stored, and exactly-once.ts create
     return ((await response.json()) as { offset: number }).offset
   })
   assert.ok((await Promise.all(responses)).every((offset) => offset >= 0))
-  await server.stop()
+  await server.stopCleanly()
   assert.deepEqual(await valuesOf('orders'), orders)
 
   const billing = new Service('exactly-once.ts')
-  await billing.until(async () => await isThrough('billing', orders.length))
-  await billing.stop()
+  await billing.until('its records', async () => await isThrough('billing', orders.length))
+  await billing.stopCleanly()
   assert.deepEqual(
     await valuesOf('invoices'),
     orders.map((order) => `Invoice for ${order}`),
@@ -129,8 +110,8 @@ test('parallel.ts handles every record, and sends invalid records to a dead-lett
   const values = Array.from({ length: 60 }, (_, index) => (index % 20 === 7 ? `poison ${index}` : `${index}`))
   await send('work', values)
   const workers = new Service('parallel.ts')
-  await workers.until(async () => await isThrough('workers', values.length))
-  await workers.stop()
+  await workers.until('its records', async () => await isThrough('workers', values.length))
+  await workers.stopCleanly()
   assert.deepEqual(await valuesOf('work-dlt'), ['poison 27', 'poison 47', 'poison 7'])
 })
 
@@ -142,8 +123,8 @@ test('pause.ts stores every record despite a pause beyond the processing timeout
   ] as const) {
     const service = new Service(program)
     const lines = (): string[] => service.output.split('\n').filter((line) => line !== '')
-    await service.until(() => lines().length >= orders.length)
-    await service.stop()
+    await service.until('its records', () => lines().length >= orders.length)
+    await service.stopCleanly()
     assert.deepEqual(
       lines().toSorted(),
       orders.map((order) => `${expected} ${order}`),

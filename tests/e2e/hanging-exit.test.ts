@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { BrokerProcess, type Exit } from '../support/broker-process.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
+import type { Exit } from '../support/child.ts'
 import { OTTLA } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 import { waitUntil } from '../support/wait-until.ts'

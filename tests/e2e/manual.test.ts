@@ -4,8 +4,6 @@
  * leave its groups. New blocks are discovered automatically; manual-context.ts defines the names that a block may use without declaring them.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { stripTypeScriptTypes } from 'node:module'
 import { dirname } from 'node:path'
@@ -14,6 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Kafka } from '@ottla/client/kafka'
 import { TestCluster } from '@ottla/testing'
 import { Rolldown } from 'tsdown'
+import { Child } from '../support/child.ts'
 import { type CodeBlock, manualBlocks } from '../support/manual-blocks.ts'
 import { BUILT_OTTLA, REPOSITORY, succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
@@ -80,25 +79,18 @@ async function runToItsEnd(block: CodeBlock): Promise<void> {
   await using kafka = new Kafka({ brokers: cluster.bootstrap })
   const [producer, admin] = [await kafka.producer(), await kafka.admin()]
   // Unset NODE_TEST_CONTEXT, or an example that calls `test` would report its results to this test runner.
-  const { NODE_TEST_CONTEXT: _, ...env } = process.env
-  const options = { cwd: user.path, env, timeout: HANG_MS, killSignal: 'SIGKILL' } as const
-  const child = spawn(process.execPath, [await writeProgram(block, cluster)], options)
-  let output = ''
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
-  const closed = once(child, 'close')
+  const options = { cwd: user.path, env: { NODE_TEST_CONTEXT: undefined }, stdin: 'pipe', timeoutMs: HANG_MS } as const
+  await using child = new Child([process.execPath, await writeProgram(block, cluster)], options)
   if (/\.(forEach|forEachBatch|listen|work)\(/.test(block.code) && !/'node:test'|app\.test\(/.test(block.code)) {
-    while (!output.includes(HANDLED) && (await cluster.records('invoices')).length === 0) {
-      assert.ok(
-        child.exitCode === null && child.signalCode === null,
-        `The example exited without handling a record:\n${output}`,
-      )
+    while (!child.printed.includes(HANDLED) && (await cluster.records('invoices')).length === 0) {
+      assert.ok(child.isRunning, `The example exited without handling a record:\n${child.printed}`)
       await producer.send('orders', { key: 'customer 7', value: '{"book":"Emma","count":2}' })
       await sleep(FEED_INTERVAL_MS)
     }
-    child.kill('SIGTERM')
+    child.signal('SIGTERM')
   }
-  assert.deepEqual(await closed, [0, null], `Exit code ${child.exitCode}, signal ${child.signalCode}:\n${output}`)
-  assert.ok(output.includes(shownOutputOf(block)), `The page shows other output than:\n${output}`)
+  assert.deepEqual(await child.exited, { exitCode: 0, signal: null }, child.printed)
+  assert.ok(child.printed.includes(shownOutputOf(block)), `The page shows other output than:\n${child.printed}`)
   const groupIds = (await admin.listGroups()).map(({ groupId }) => groupId)
   const members = (await admin.describeGroups(groupIds)).flatMap((group) => group.members)
   assert.deepEqual(members, [], 'The example did not leave its group')

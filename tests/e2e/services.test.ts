@@ -3,13 +3,12 @@
  * `cli`. All other packages, including the broker, are used directly from the repository.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { openClient } from '@ottla/client'
 import { createAcls, createTopics } from '@ottla/client/admin'
 import { BrokerProcess } from '../support/broker-process.ts'
+import { Child } from '../support/child.ts'
 import { OTTLA, REPOSITORY, run } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
@@ -90,14 +89,10 @@ function serveArguments(...args: string[]): string[] {
 }
 
 async function serve(command: string, ...args: string[]) {
-  const child = spawn(command, serveArguments(...args), { stdio: ['ignore', 'pipe', 'ignore'] })
-  const closed = once(child, 'close')
-  const [output] = await Promise.race([once(child.stdout, 'data'), closed])
-  const stop = async (): Promise<void> => {
-    child.kill('SIGTERM')
-    assert.deepEqual(await closed, [0, null])
-  }
-  return { url: /^ready (\S+)/.exec(String(output))![1]!, [Symbol.asyncDispose]: stop }
+  const child = new Child([command, ...serveArguments(...args)])
+  const [, url] = await child.untilPrinted(/^ready (\S+)/)
+  const stop = async (): Promise<void> => assert.deepEqual(await child.stop(), { exitCode: 0, signal: null })
+  return { url: url!, [Symbol.asyncDispose]: stop }
 }
 
 test('a custom service runs under ottla start with caller identity, settings, logging and metrics', async () => {

@@ -3,11 +3,10 @@
  * ports and the process IDs are replaced. scripts/translations.test.ts checks that the Chinese page has the same blocks.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { test } from 'node:test'
 import { BrokerProcess } from '../support/broker-process.ts'
+import { Child } from '../support/child.ts'
 import { ManualPage } from '../support/manual-page.ts'
 import { OTTLA } from '../support/processes.ts'
 
@@ -26,22 +25,18 @@ function withoutPlacement(lines: string[]): string[] {
 
 /** Runs a command of the page that continues until Ctrl+C. */
 function openTerminal(page: ManualPage, part: string) {
-  const [command, ...args] = page.commandLine(page.take('sh', part))
-  const child = spawn(command!, args)
-  const closed = once(child, 'close')
-  let unread = ''
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (unread += chunk))
+  const child = new Child(page.commandLine(page.take('sh', part)), { stdin: 'pipe' })
+  let readChars = 0
+  const unread = (): string => child.printed.slice(readChars)
   return {
     async shows(text: string): Promise<void> {
-      const { length } = await page.shows(text, () => unread)
-      unread = unread.slice(length)
+      readChars += (await page.shows(text, unread)).length
     },
     async interrupt(): Promise<void> {
-      child.kill('SIGINT')
-      await closed
-      assert.equal(unread, '', 'The consumer printed more than the page shows')
+      await child.stop('SIGINT')
+      assert.equal(unread(), '', 'The consumer printed more than the page shows')
     },
-    [Symbol.dispose]: () => void child.kill('SIGKILL'),
+    [Symbol.dispose]: () => child.signal('SIGKILL'),
   }
 }
 

@@ -1,13 +1,11 @@
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { test } from 'node:test'
 import { Kafka } from '@ottla/client/kafka'
 import { TestCluster } from '@ottla/testing'
+import { Child } from '../support/child.ts'
 import { ottlaAt } from '../support/ottla-command.ts'
 import { REPOSITORY, run } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
-import { waitUntil } from '../support/wait-until.ts'
 
 const EXAMPLE = `${REPOSITORY}examples/streams/word-count.ts`
 const APPLICATION = 'word-count-lines-counts'
@@ -25,20 +23,18 @@ test('the word count example resumes after a kill, shuts down cleanly, and can b
   }
   const countLine = async (value: string, total: number) => {
     await producer.send('lines', { value })
-    const child = spawn(process.execPath, args, { stdio: 'ignore' })
-    context.after(() => child.kill('SIGKILL'))
-    await waitUntil(`${total} counts`, async () => (await counts()).length >= total)
+    const child = new Child([process.execPath, ...args])
+    context.after(() => child.kill())
+    await child.until(`${total} counts`, async () => (await counts()).length >= total)
     return child
   }
 
   const killed = await countLine('To be, or not to be', 6)
-  killed.kill('SIGKILL')
-  await once(killed, 'exit')
+  await killed.kill()
   const stopped = await countLine('\ufeffBe  café\r\n', 8)
   assert.match((await run(process.execPath, args)).errors, /another instance is using it/)
   assert.match(await ottla(['streams', 'reset', APPLICATION], { code: 1 }), /Stop all instances first/)
-  stopped.kill('SIGTERM')
-  assert.deepEqual(await once(stopped, 'exit'), [0, null])
+  assert.deepEqual(await stopped.stop(), { exitCode: 0, signal: null })
   assert.deepEqual(await counts(), ['be=1', 'be=2', 'be=3', 'café=1', 'not=1', 'or=1', 'to=1', 'to=2'])
 
   assert.match(await ottla(['streams', 'reset', APPLICATION, '--state', 'count'], { code: 4 }), /It has: counts/)

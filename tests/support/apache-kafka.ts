@@ -3,14 +3,14 @@
  * free ports; and its command-line tools. Needs `java` (17 or later) and, the first time, `mvn`. OTTLA_KAFKA_JARS names a directory of jars
  * to use instead. Callers choose the broker's settings.
  */
-import { type ChildProcessByStdio, spawn, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import type { Readable } from 'node:stream'
 import { deferred } from '@ottla/base'
 import { decodeResponse, encodeRequest } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { Child } from './child.ts'
 import { reservePort } from './ports.ts'
 import { type RunOptions, run, succeed } from './processes.ts'
 import { RawConnection } from './raw-connection.ts'
@@ -124,15 +124,13 @@ export async function untilServing(
 }
 
 export class ApacheKafka implements AsyncDisposable {
-  readonly #child: ChildProcessByStdio<null, Readable, Readable>
-  readonly #exited = deferred<void>()
+  readonly #child: Child
   readonly host = '127.0.0.1'
   readonly port: number
   readonly advertisedPort: number
   readonly controllerPort: number
   readonly morePort: number
   readonly dataDirectory: string
-  #output = ''
   readonly #startedMs: number
   #readyMs = 0
 
@@ -177,28 +175,11 @@ export class ApacheKafka implements AsyncDisposable {
     this.advertisedPort = places.advertisedPort
     this.dataDirectory = places.dataDirectory
     this.#startedMs = performance.now()
-    const env = { ...process.env, ...places.environment }
-    this.#child = spawn('java', argv, { stdio: ['ignore', 'pipe', 'pipe'], env })
-    // A test that fails before disposing the broker must not leak the process.
-    const end = (): void => void this.#child.kill('SIGKILL')
-    process.once('exit', end)
-    const keep = (chunk: Buffer): void => {
-      this.#output = (this.#output + chunk.toString()).slice(-OUTPUT_CHARS_MAX)
-    }
-    this.#child.stdout.on('data', keep)
-    this.#child.stderr.on('data', keep)
-    this.#child.on('error', (error) => {
-      this.#output += error.message
-      this.#exited.resolve()
-    })
-    this.#child.on('close', () => {
-      process.off('exit', end)
-      this.#exited.resolve()
-    })
+    this.#child = new Child(['java', ...argv], { env: places.environment })
   }
 
   get pid(): number {
-    return this.#child.pid!
+    return this.#child.pid
   }
 
   /** The bootstrap address, as `HOST:PORT`. */
@@ -212,16 +193,16 @@ export class ApacheKafka implements AsyncDisposable {
   }
 
   get isRunning(): boolean {
-    return this.#child.pid !== undefined && this.#child.exitCode === null && this.#child.signalCode === null
+    return this.#child.isRunning
   }
 
   /** The tail of the broker's standard output and standard error. */
   get output(): string {
-    return this.#output
+    return this.#child.printed.slice(-OUTPUT_CHARS_MAX)
   }
 
   signal(name: NodeJS.Signals): void {
-    this.#child.kill(name)
+    this.#child.signal(name)
   }
 
   /** Requests a controlled shutdown and waits for the process to exit. Kills the process if that takes too long. */
@@ -230,14 +211,13 @@ export class ApacheKafka implements AsyncDisposable {
     this.signal('SIGCONT')
     this.signal('SIGTERM')
     const guard = setTimeout(() => this.signal('SIGKILL'), STOP_MS_MAX)
-    await this.#exited.promise
+    await this.#child.exited
     clearTimeout(guard)
   }
 
   /** Kills the process. Unlike a power failure, this preserves the page cache. */
   async kill(): Promise<void> {
-    this.signal('SIGKILL')
-    await this.#exited.promise
+    await this.#child.kill()
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -249,7 +229,7 @@ export class ApacheKafka implements AsyncDisposable {
     this.#readyMs = performance.now() - this.#startedMs
     if (isServing) return
     await this.kill()
-    throw new Error(`Cannot start Apache Kafka:\n${this.#output}`)
+    throw new Error(`Cannot start Apache Kafka:\n${this.output}`)
   }
 }
 

@@ -2,11 +2,9 @@
  * One broker in its own process, started as users start it. The broker is ready when it prints its `ready` line. Its log (standard error)
  * is stored as lines, so that tests can check it.
  */
-import { type ChildProcessByStdio, spawn } from 'node:child_process'
-import type { Readable } from 'node:stream'
-import { type Deferred, deferred } from '@ottla/base'
+
+import { Child } from './child.ts'
 import { OTTLA } from './processes.ts'
-import { HANG_MS } from './wait-until.ts'
 
 export interface BrokerProcessOptions {
   readonly dataDir: string
@@ -20,7 +18,6 @@ export interface BrokerProcessOptions {
   readonly ottla?: string
 }
 
-const LOG_LINES_MAX = 100_000
 const SENDFILE = /\bevent\W+sendfile\.(enabled|disabled)\b/
 const READY = /^ready kafka:\/\/(.+):(\d+)$/m
 
@@ -42,18 +39,7 @@ export class NotReadyError extends Error {
   }
 }
 
-export interface Exit {
-  readonly exitCode: number | null
-  readonly signal: NodeJS.Signals | null
-}
-
-export class BrokerProcess implements AsyncDisposable {
-  readonly #child: ChildProcessByStdio<null, Readable, Readable>
-  readonly #exited: Promise<Exit>
-  readonly #ready: Deferred<{ host: string; port: number }>
-  readonly #logWaiters = new Set<() => void>()
-  #output = ''
-  #log = ''
+export class BrokerProcess extends Child {
   #address = { host: '', port: 0 }
 
   /** Resolves when the broker is ready. Rejects with NotReadyError. */
@@ -72,44 +58,14 @@ export class BrokerProcess implements AsyncDisposable {
   }
 
   /** Like `launch`, but with the whole command line. */
-  static of([command, ...args]: readonly string[]): BrokerProcess {
-    return new BrokerProcess(command!, args)
-  }
-
-  private constructor(command: string, args: readonly string[]) {
-    this.#child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] })
-    // A test that fails before disposing the broker must not leak the process.
-    const end = (): void => void this.#child.kill('SIGKILL')
-    process.once('exit', end)
-    this.#ready = deferred()
-    const exited = deferred<Exit>()
-    this.#exited = exited.promise
-    this.#child.stdout.on('data', (chunk: Buffer) => this.#takeOutput(chunk.toString()))
-    this.#child.stderr.on('data', (chunk: Buffer) => this.#takeLog(chunk.toString()))
-    this.#child.on('error', (error) => this.#ready.reject(error))
-    this.#child.on('close', (exitCode, signal) => {
-      process.off('exit', end)
-      this.#ready.reject(new NotReadyError(exitCode, this.#log))
-      exited.resolve({ exitCode, signal })
-    })
-    // Prevent an unhandled rejection if no caller waits for readiness.
-    this.#ready.promise.catch(() => {})
+  static of(command: readonly string[]): BrokerProcess {
+    return new BrokerProcess(command)
   }
 
   async ready(): Promise<void> {
-    const guard = setTimeout(() => {
-      this.#ready.reject(new Error(`The broker was not ready within ${HANG_MS} ms\n${this.#log}`))
-      this.#child.kill('SIGKILL')
-    }, HANG_MS)
-    try {
-      this.#address = await this.#ready.promise
-    } finally {
-      clearTimeout(guard)
-    }
-  }
-
-  get pid(): number {
-    return this.#child.pid!
+    const match = await this.watchOutput('the ready line', () => READY.exec(this.output))
+    if (match === null) throw new NotReadyError((await this.exited).exitCode, this.errors)
+    this.#address = { host: match[1]!, port: Number(match[2]) }
   }
 
   get host(): string {
@@ -126,31 +82,17 @@ export class BrokerProcess implements AsyncDisposable {
 
   /** The endpoint with the metrics and the console, if the arguments include `--http`. */
   get httpUrl(): string {
-    return /^admin (\S+)$/m.exec(this.#output)![1]!
-  }
-
-  get isRunning(): boolean {
-    return this.#child.exitCode === null && this.#child.signalCode === null
-  }
-
-  /** Resolves when the process has exited, normally or because of a signal. */
-  get exited(): Promise<Exit> {
-    return this.#exited
-  }
-
-  /** Everything that the broker has written to standard output. */
-  get output(): string {
-    return this.#output
+    return /^admin (\S+)$/m.exec(this.output)![1]!
   }
 
   /** The log line with which every startup states whether it uses sendfile. */
   get sendfileLine(): string | undefined {
-    return this.#log.split('\n').find((line) => SENDFILE.test(line))
+    return this.errors.split('\n').find((line) => SENDFILE.test(line))
   }
 
   /** The complete log lines so far, except `sendfileLine`. */
   get logLines(): string[] {
-    return this.#log
+    return this.errors
       .split('\n')
       .slice(0, -1)
       .filter((line) => !SENDFILE.test(line))
@@ -158,45 +100,9 @@ export class BrokerProcess implements AsyncDisposable {
 
   /** Resolves with the log lines after the first `from` lines, when there are at least `count` of them. */
   async logLinesFrom(from: number, count: number): Promise<string[]> {
-    while (this.logLines.length < from + count) {
-      if (!this.isRunning) throw new Error(`The broker exited. Its log was:\n${this.#log}`)
-      const more = deferred<void>()
-      this.#logWaiters.add(more.resolve)
-      await more.promise
-      this.#logWaiters.delete(more.resolve)
-    }
-    return this.logLines.slice(from)
-  }
-
-  signal(name: NodeJS.Signals): void {
-    this.#child.kill(name)
-  }
-
-  /** Shuts the broker down gracefully, and waits for it to exit. */
-  async stop(): Promise<Exit> {
-    this.#child.kill('SIGTERM')
-    return await this.#exited
-  }
-
-  /** Kills the process. Unlike a power failure, this preserves the page cache. */
-  async kill(): Promise<Exit> {
-    this.#child.kill('SIGKILL')
-    return await this.#exited
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.kill()
-  }
-
-  #takeOutput(text: string): void {
-    this.#output += text
-    const match = READY.exec(this.#output)
-    if (match !== null) this.#ready.resolve({ host: match[1]!, port: Number(match[2]) })
-  }
-
-  #takeLog(text: string): void {
-    this.#log += text
-    if (this.#log.length > LOG_LINES_MAX * 100) this.#log = this.#log.slice(-LOG_LINES_MAX * 50)
-    for (const wake of [...this.#logWaiters]) wake()
+    const enough = (): string[] | null => (this.logLines.length < from + count ? null : this.logLines.slice(from))
+    const lines = await this.watchOutput(`${count} more log lines`, enough)
+    if (lines === null) throw new Error(`The broker exited. Its log was:\n${this.errors}`)
+    return lines
   }
 }

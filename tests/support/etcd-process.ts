@@ -2,17 +2,14 @@
  * Runs etcd processes, as a single member or a cluster. Each member has its own data directory and free ports. Elections are
  * short, so that tests need not wait for them.
  */
-import { type ChildProcess, spawn } from 'node:child_process'
 import { cpSync } from 'node:fs'
-import { deferred } from '@ottla/base'
 import type { CertifiedKey } from './certificates.ts'
+import { Child } from './child.ts'
 import { reservePorts } from './ports.ts'
 import { TempDirectory } from './temp-directory.ts'
-import { waitUntil } from './wait-until.ts'
 
 const HEARTBEAT_MS = 20
 const ELECTION_MS = 200
-const ERRORS_CHARS_MAX = 100_000
 /** etcd's default ports, for a member that has its own host. */
 const ETCD_PORTS = { clientPort: 2379, peerPort: 2380, securePort: 2381 }
 
@@ -42,9 +39,7 @@ export class EtcdMember implements AsyncDisposable {
   readonly #place: Place
   readonly #directory: TempDirectory
   readonly #args: readonly string[]
-  #child: ChildProcess | null = null
-  #exited: Promise<void> = Promise.resolve()
-  #errors = ''
+  #child: Child | null = null
 
   constructor(place: Place, args: readonly string[]) {
     this.#place = place
@@ -73,7 +68,7 @@ export class EtcdMember implements AsyncDisposable {
   }
 
   get pid(): number {
-    return this.#child!.pid!
+    return this.#child!.pid
   }
 
   get dataDirectory(): string {
@@ -82,45 +77,26 @@ export class EtcdMember implements AsyncDisposable {
 
   /** Starts the process. After a kill, it reuses the existing data directory. */
   launch(): void {
-    const [command, ...args] = [...this.#place.wrapper, 'etcd', ...addresses(this.#place)]
-    const child = spawn(command!, [...args, '--data-dir', this.#directory.path, ...this.#args], {
-      stdio: ['ignore', 'ignore', 'pipe'],
-    })
-    const end = (): void => void child.kill('SIGKILL')
-    process.once('exit', end)
-    const exited = deferred<void>()
-    child.on('error', exited.reject)
-    child.stderr.on('data', (chunk: Buffer) => {
-      this.#errors = (this.#errors + chunk.toString()).slice(-ERRORS_CHARS_MAX)
-    })
-    child.on('close', () => {
-      process.off('exit', end)
-      exited.resolve()
-    })
-    this.#exited = exited.promise
-    this.#child = child
+    const command = [...this.#place.wrapper, 'etcd', ...addresses(this.#place)]
+    this.#child = new Child([...command, '--data-dir', this.#directory.path, ...this.#args], { stdout: 'ignore' })
   }
 
   /** Resolves when the member responds and its cluster has a leader. */
   async serves(): Promise<void> {
-    await waitUntil(`etcd at ${this.address} to serve`, async () => {
-      if (this.#child?.exitCode !== null) throw new Error(`etcd exited: ${this.#errors}`)
-      return (await isHealthy(this.address)) ? { found: true } : { missing: 'the health check fails' }
-    })
+    await this.#child!.until(`etcd at ${this.address} to serve`, () => isHealthy(this.address))
   }
 
   pause(): void {
-    this.#child?.kill('SIGSTOP')
+    this.#child?.signal('SIGSTOP')
   }
 
   resume(): void {
-    this.#child?.kill('SIGCONT')
+    this.#child?.signal('SIGCONT')
   }
 
   /** Kills the process. Its data is retained. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
-    this.#child?.kill(signal)
-    await this.#exited
+    await this.#child?.stop(signal)
   }
 
   async restart(): Promise<void> {

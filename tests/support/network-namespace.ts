@@ -1,6 +1,6 @@
 /** A network namespace that has only a loopback interface, so that a test can bind wildcard addresses and fixed ports. */
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
+import { spawnSync } from 'node:child_process'
+import { Child } from './child.ts'
 import { type Finished, type RunOptions, succeed } from './processes.ts'
 
 const UNSHARE = ['--net', '--mount']
@@ -8,9 +8,9 @@ const UNSHARE = ['--net', '--mount']
 export class NetworkNamespace implements Disposable {
   /** The prefix that runs a command in the namespace. `nsenter` execs the command, so signals reach the command. */
   readonly wrapper: readonly string[]
-  readonly #holder: ChildProcess
+  readonly #holder: Child
 
-  private constructor(holder: ChildProcess) {
+  private constructor(holder: Child) {
     this.#holder = holder
     this.wrapper = ['nsenter', `--target=${holder.pid}`, ...UNSHARE, '--wd']
   }
@@ -24,9 +24,8 @@ export class NetworkNamespace implements Disposable {
   /** Runs the shell commands in the new namespace, which also has its own mounts. It lasts no longer than this process. */
   static async create(...commands: readonly string[]): Promise<NetworkNamespace> {
     const script = ['ip link set lo up', ...commands, 'echo ready', 'exec cat'].join(' && ')
-    const holder = spawn('unshare', [...UNSHARE, 'sh', '-c', script], { stdio: ['pipe', 'pipe', 'inherit'] })
-    await Promise.race([once(holder.stdout, 'data'), once(holder, 'exit')])
-    if (holder.exitCode !== null) throw new Error(`Cannot set up a network namespace with: ${script}`)
+    const holder = new Child(['unshare', ...UNSHARE, 'sh', '-c', script], { stdin: 'pipe' })
+    await holder.untilPrinted(/^ready$/m)
     return new NetworkNamespace(holder)
   }
 
@@ -35,6 +34,6 @@ export class NetworkNamespace implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#holder.kill('SIGKILL')
+    this.#holder.signal('SIGKILL')
   }
 }

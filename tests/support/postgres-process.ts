@@ -2,11 +2,10 @@
  * Runs PostgreSQL servers and PgBouncer on free ports of 127.0.0.1. Neither runs as root, so root starts them as `nobody`. Each server
  * begins as a copy of one data directory, so a process runs initdb only once.
  */
-import { type ChildProcess, spawn } from 'node:child_process'
 import { appendFileSync, chmodSync, copyFileSync, readFileSync, writeFileSync } from 'node:fs'
-import { deferred } from '@ottla/base'
 import pg from 'pg'
 import type { CertifiedKey } from './certificates.ts'
+import { Child } from './child.ts'
 import { postgresProgram } from './debian.ts'
 import { reservePort } from './ports.ts'
 import { succeed } from './processes.ts'
@@ -17,7 +16,6 @@ import { waitUntil } from './wait-until.ts'
 export const ROLE = { user: 'ottla', password: 'pg-secret-0451' }
 const NOBODY = 65_534
 const IS_ROOT = process.getuid?.() === 0
-const LOG_CHARS_MAX = 100_000
 
 const SETTINGS = [
   "listen_addresses = '127.0.0.1'",
@@ -34,46 +32,21 @@ const ACCESS = [
   `host all ${ROLE.user} 127.0.0.1/32 scram-sha-256`,
 ]
 
-const running = new Set<Daemon>()
-process.once('exit', () => {
-  for (const daemon of running) daemon.quit()
-})
-
 /** A server process that runs without privileges, and ends with this process. */
-class Daemon {
-  readonly child: ChildProcess
-  readonly exited: Promise<void>
-  log = ''
-
-  constructor(command: string, args: readonly string[], variables: Readonly<Record<string, string>> = {}) {
-    const env = { ...process.env, ...variables }
-    const user = IS_ROOT ? { uid: NOBODY, gid: NOBODY } : {}
-    this.child = spawn(command, args, { ...user, env, cwd: '/', stdio: ['ignore', 'ignore', 'pipe'] })
-    const { promise, resolve, reject } = deferred<void>()
-    running.add(this)
-    this.child.stderr!.on('data', (chunk: Buffer) => {
-      this.log = (this.log + chunk.toString()).slice(-LOG_CHARS_MAX)
-    })
-    this.child.on('error', reject).on('close', () => {
-      running.delete(this)
-      resolve()
-    })
-    this.exited = promise
-  }
-
-  get isRunning(): boolean {
-    return this.child.exitCode === null && this.child.signalCode === null
+class Daemon extends Child {
+  constructor(command: string, args: readonly string[], env: Readonly<Record<string, string>> = {}) {
+    super([command, ...args], { ...(IS_ROOT && { uid: NOBODY, gid: NOBODY }), env, cwd: '/', stdout: 'ignore' })
   }
 
   get children(): number[] {
-    const { pid } = this.child
+    const { pid } = this
     return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ').filter(Boolean).map(Number)
   }
 
   /** Each child of PostgreSQL has its own process group. The parent is stopped first, so that it starts no other. */
   signalAll(signal: NodeJS.Signals): void {
     if (!this.isRunning) return
-    this.child.kill('SIGSTOP')
+    this.signal('SIGSTOP')
     for (const pid of this.children) {
       try {
         process.kill(pid, signal)
@@ -81,13 +54,17 @@ class Daemon {
         // The child has exited meanwhile.
       }
     }
-    this.child.kill(signal)
+    this.signal(signal)
   }
 
   /** Unlike SIGKILL, this lets PostgreSQL remove its shared memory. */
   quit(): void {
     this.signalAll('SIGCONT')
-    this.child.kill('SIGQUIT')
+    this.signal('SIGQUIT')
+  }
+
+  override endWithParent(): void {
+    this.quit()
   }
 }
 
@@ -109,8 +86,7 @@ async function initdb(): Promise<TempDirectory> {
     '--wal-segsize=1',
   ]
   const daemon = new Daemon(postgresProgram('initdb'), [...options, directory.path])
-  await daemon.exited
-  if (daemon.child.exitCode !== 0) throw new Error(`initdb has failed: ${daemon.log}`)
+  if ((await daemon.exited).exitCode !== 0) throw new Error(`initdb has failed: ${daemon.errors}`)
   appendFileSync(directory.of('postgresql.conf'), `${SETTINGS.join('\n')}\n`)
   directory.write('pg_hba.conf', ACCESS)
   return directory
@@ -175,7 +151,7 @@ export class PostgresServer implements AsyncDisposable {
         return 0
       }
     }
-    return [...this.#daemon!.children, this.#daemon!.child.pid!].reduce((sum, pid) => sum + ticksOf(pid), 0) / 100
+    return [...this.#daemon!.children, this.#daemon!.pid].reduce((sum, pid) => sum + ticksOf(pid), 0) / 100
   }
 
   /** Runs statements as the superuser. Returns the rows of the last one. */
@@ -247,8 +223,7 @@ export class PostgresServer implements AsyncDisposable {
 
   /** Shuts down cleanly. */
   async stop(): Promise<void> {
-    this.#daemon!.child.kill('SIGINT')
-    await this.#daemon!.exited
+    await this.#daemon!.stop('SIGINT')
   }
 
   /** Ends all processes with SIGKILL. Only the next `launch` removes their shared memory. */
@@ -294,16 +269,15 @@ export async function startPgBouncer(server: PostgresServer): Promise<PgBouncer>
     await client.end()
   })
   const dispose = async (): Promise<void> => {
-    daemon.child.kill('SIGKILL')
-    await daemon.exited
+    await daemon.kill()
     directory[Symbol.dispose]()
   }
   return { port, [Symbol.asyncDispose]: dispose }
 }
 
 async function untilServing(daemon: Daemon, connect: () => Promise<unknown>): Promise<void> {
-  await waitUntil(`${daemon.child.spawnfile} to serve`, async () => {
-    if (!daemon.isRunning) throw new Error(`${daemon.child.spawnfile} has exited: ${daemon.log}`)
+  await waitUntil(`${daemon.command} to serve`, async () => {
+    if (!daemon.isRunning) throw new Error(`${daemon.command} has exited: ${daemon.errors}`)
     return await connect().then(
       () => true,
       (error) => ({ missing: `${error}` }),

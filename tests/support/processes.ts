@@ -1,4 +1,4 @@
-/** Runs external programs to completion, and captures their output. broker-process.ts handles long-running brokers. */
+/** Runs external programs to completion, and captures their output. child.ts handles programs that keep running. */
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'

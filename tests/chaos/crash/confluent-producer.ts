@@ -1,7 +1,6 @@
 /** librdkafka's idempotent producer in a Python process, which prints a line for each acknowledged record. */
-import { type ChildProcessByStdio, spawn } from 'node:child_process'
-import type { Readable, Writable } from 'node:stream'
-import { type Deferred, deferred } from '@ottla/base'
+
+import { Child } from '../../support/child.ts'
 import { PYTHON, REPOSITORY } from '../../support/processes.ts'
 import type { Lane } from './lanes.ts'
 import type { CrashProducer } from './producer.ts'
@@ -11,50 +10,34 @@ const PROGRAM = `${REPOSITORY}tests/support/clients/confluent_crash_produce.py`
 export class ConfluentProducer implements CrashProducer, Disposable {
   readonly name = 'librdkafka'
   readonly lanes: readonly Lane[]
-  readonly #child: ChildProcessByStdio<Writable, Readable, Readable>
-  readonly #ended: Deferred<void> = deferred()
+  readonly #child: Child
   #failure: Error | null = null
-  #errors = ''
-  #line = ''
 
   /** `lanes` must cover all partitions of one topic. */
   constructor(options: { bootstrap: string; lanes: readonly Lane[] }) {
     const { bootstrap, lanes } = options
     this.lanes = lanes
     const args = [PROGRAM, bootstrap, lanes[0]!.topic, String(lanes.length)]
-    this.#child = spawn(PYTHON, args, { stdio: ['pipe', 'pipe', 'pipe'] })
-    this.#child.stdin.on('error', () => {})
-    this.#child.stdout.on('data', (chunk: Buffer) => this.#take(chunk.toString()))
-    this.#child.stderr.on('data', (chunk: Buffer) => (this.#errors += chunk.toString()))
-    this.#child.on('error', (error) => this.#ended.reject(error))
-    this.#child.on('close', (exitCode) => this.#onEnd(exitCode))
-    // Prevent an unhandled rejection. `finish` rethrows the error.
-    this.#ended.promise.catch(() => {})
+    this.#child = new Child([PYTHON, ...args], { stdin: 'pipe', onLine: (line) => this.#take(line) })
   }
 
   /** Does nothing, because librdkafka reconnects automatically. */
   brokerIsBack(): void {}
 
   async finish(): Promise<void> {
-    this.#child.stdin.end()
-    await this.#ended.promise
+    this.#child.endInput()
+    const { exitCode } = await this.#child.exited
+    if (this.#failure !== null) throw this.#failure
+    if (exitCode !== 0) throw new Error(`${this.name} ended with exit code ${exitCode}: ${this.#child.errors}`)
   }
 
   [Symbol.dispose](): void {
-    this.#child.kill('SIGKILL')
+    this.#child.signal('SIGKILL')
   }
 
-  #onEnd(exitCode: number | null): void {
-    if (this.#failure !== null) this.#ended.reject(this.#failure)
-    else if (exitCode === 0) this.#ended.resolve()
-    else this.#ended.reject(new Error(`${this.name} ended with exit code ${exitCode}: ${this.#errors}`))
-  }
-
-  #take(text: string): void {
-    const lines = (this.#line + text).split('\n')
-    this.#line = lines.pop() ?? ''
+  #take(line: string): void {
     try {
-      for (const line of lines) this.#acknowledge(line)
+      this.#acknowledge(line)
     } catch (error) {
       this.#failure ??= error instanceof Error ? error : new Error(String(error))
     }

@@ -1,12 +1,11 @@
 /** Tests adding and removing brokers under load, using the CLI. */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { planBalance, readCluster } from '@ottla/balance'
 import { type Client, openClient } from '@ottla/client'
 import { createTopics, describeConfigs, listPartitionReassignments } from '@ottla/client/admin'
 import { BrokerCluster } from '../../support/broker-cluster.ts'
+import { Child } from '../../support/child.ts'
 import { needs } from '../../support/debian.ts'
 import { OTTLA, succeed } from '../../support/processes.ts'
 import { HANG_MS, waitUntil } from '../../support/wait-until.ts'
@@ -37,14 +36,13 @@ async function assertThrottled(client: Client, brokers: readonly number[], isThr
 /** Interrupts `balance` while throttled moves are running. Resolves with its standard error. */
 async function interruptedBalance(client: Client, bootstrap: string): Promise<string> {
   const args = ['cluster', 'balance', '--execute', '--throttle', '10', '--bootstrap', bootstrap]
-  const child = spawn(OTTLA, args, { stdio: ['ignore', 'ignore', 'pipe'], timeout: HANG_MS })
-  const errorOutput = text(child.stderr)
+  await using child = new Child([OTTLA, ...args], { timeoutMs: HANG_MS })
   await waitUntil('moves are in progress', async () => {
     const running = await listPartitionReassignments(client)
     return running.length > 0 ? { found: true } : { missing: 'none has begun' }
   })
-  child.kill('SIGINT')
-  return await errorOutput
+  await child.stop('SIGINT')
+  return child.errors
 }
 
 test(

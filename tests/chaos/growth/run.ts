@@ -5,17 +5,15 @@
  *
  * npm run interop -- growth [--megabytes 120] [--throttle 8MB]
  */
-import { type ChildProcessByStdio, spawn } from 'node:child_process'
-import type { Readable, Writable } from 'node:stream'
 import { parseArgs } from 'node:util'
 import { type BrokerLoad, type Move, planBalance, readCluster } from '@ottla/balance'
-import { deferred } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
 import { parseRate } from '@ottla/cli/testing/internals.ts'
 import { type Client, openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { BrokerCluster } from '../../support/broker-cluster.ts'
+import { Child } from '../../support/child.ts'
 import { needs } from '../../support/debian.ts'
 import { OTTLA, PYTHON, succeed } from '../../support/processes.ts'
 import { SpreadLoad } from './spread-load.ts'
@@ -38,34 +36,20 @@ function print(text: string): void {
 
 /** Runs librdkafka in its own process until stopped. */
 class ForeignLoad implements AsyncDisposable {
-  readonly #child: ChildProcessByStdio<Writable, Readable, null>
-  #output = ''
-  readonly #closed = deferred<number | null>()
+  readonly #child: Child
 
   constructor(bootstrap: string, topic: string) {
     const script = new URL('librdkafka_load.py', import.meta.url).pathname
     const args = [bootstrap, topic, PARTITIONS, FOREIGN_RECORD_BYTES, FOREIGN_PER_SECOND].map(String)
-    this.#child = spawn(PYTHON, [script, ...args], {
-      stdio: ['pipe', 'pipe', 'inherit'],
-      timeout: RUN_MS_MAX,
-      killSignal: 'SIGKILL',
-    })
-    this.#child.stdin.on('error', () => {})
-    const end = () => void this.#child.kill('SIGKILL')
-    process.once('exit', end)
-    void this.#closed.promise.then(() => process.off('exit', end))
-    this.#child.stdout.on('data', (bytes: Buffer) => {
-      this.#output += bytes
-    })
-    this.#child.on('close', this.#closed.resolve)
+    this.#child = new Child([PYTHON, script, ...args], { stdin: 'pipe', stderr: 'inherit', timeoutMs: RUN_MS_MAX })
   }
 
   /** Returns the client's final report. Rejects if the client received an error or did not consume every acknowledged record. */
   async stop(): Promise<string> {
-    this.#child.stdin.end()
-    const exitCode = await this.#closed.promise
+    this.#child.endInput()
+    const { exitCode } = await this.#child.exited
     if (exitCode !== 0) throw new Error(`librdkafka exited with code ${exitCode}`)
-    const lastLine = this.#output.trim().split('\n').at(-1)!
+    const lastLine = this.#child.output.trim().split('\n').at(-1)!
     const { errors, same } = JSON.parse(lastLine) as { errors: string[]; same: boolean }
     if (errors.length > 0 || !same) throw new Error(`librdkafka reported an error: ${lastLine}`)
     return lastLine
@@ -73,8 +57,7 @@ class ForeignLoad implements AsyncDisposable {
 
   /** Kills the process if it is still running. */
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#child.kill('SIGKILL')
-    await this.#closed.promise
+    await this.#child.kill()
   }
 }
 

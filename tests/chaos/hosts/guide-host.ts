@@ -3,11 +3,10 @@
  * directory, and this class takes the place of systemd and of the package manager.
  */
 import assert from 'node:assert/strict'
-import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { once } from 'node:events'
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { Child } from '../../support/child.ts'
 import { manualBlocks } from '../../support/manual-blocks.ts'
 import { succeed } from '../../support/processes.ts'
 import type { Host } from './hosts.ts'
@@ -33,7 +32,7 @@ export class GuideHost implements AsyncDisposable {
   installation: Installation
   readonly #place: Host
   readonly #root: string
-  #etcd: ChildProcess | null = null
+  #etcd: Child | null = null
   #ottla: BrokerProcess | null = null
   #earlierLog: string[] = []
 
@@ -77,8 +76,7 @@ export class GuideHost implements AsyncDisposable {
   startEtcd(): void {
     const lines = block('production', 'ETCD_NAME').match(/^ETCD_.*$/gm)!
     const variables = lines.map((line) => this.#local(line).replaceAll('$(hostname)', this.name))
-    const [command, ...args] = [...this.#place.wrapper, 'env', ...variables, 'etcd']
-    this.#etcd = spawn(command!, args, { stdio: 'ignore' })
+    this.#etcd = new Child([...this.#place.wrapper, 'env', ...variables, 'etcd'])
   }
 
   /** Stops Ottla if it runs, and starts it with the command line of its unit. Resolves when it is ready. */
@@ -103,8 +101,7 @@ export class GuideHost implements AsyncDisposable {
 
   /** Kills all processes. The next start is that of a rebooted machine. */
   async kill(): Promise<void> {
-    const etcd = this.#etcd?.kill('SIGKILL') === true ? once(this.#etcd, 'exit') : null
-    await Promise.all([etcd, this.#ottla?.kill()])
+    await Promise.all([this.#etcd?.kill(), this.#ottla?.kill()])
     this.#earlierLog = this.log
     ;[this.#etcd, this.#ottla] = [null, null]
     this.#newBootId()

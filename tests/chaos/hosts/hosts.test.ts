@@ -3,9 +3,9 @@
  * even in CI, because not every CI system allows them. The cluster tests on these hosts are manual: see run.ts.
  */
 import assert from 'node:assert/strict'
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base'
+import { Child } from '../../support/child.ts'
 import { run } from '../../support/processes.ts'
 import { Hosts } from './hosts.ts'
 import { BROKER_PORT, type NetworkPartition, rulesOf } from './network-partitions.ts'
@@ -23,9 +23,9 @@ async function fixture() {
   const stack = new DisposableStack()
   const hosts = stack.use(new Hosts(2))
   const [first, second] = hosts.all as [Hosts['all'][0], Hosts['all'][0]]
-  const server = spawn(first.wrapper[0]!, [...first.wrapper.slice(1), process.execPath, '-e', SERVER])
-  stack.defer(() => void server.kill('SIGKILL'))
-  await firstOutput(server)
+  const server = new Child([...first.wrapper, process.execPath, '-e', SERVER], { stderr: 'inherit' })
+  stack.defer(() => server.signal('SIGKILL'))
+  await server.untilPrinted(/./s)
   return {
     hosts,
     cut: (partition: NetworkPartition) =>
@@ -34,13 +34,6 @@ async function fixture() {
     isReachedByPeers: () => connects(second.wrapper, first.address),
     [Symbol.dispose]: () => stack[Symbol.dispose](),
   }
-}
-
-async function firstOutput(child: ChildProcess): Promise<void> {
-  const ready = deferred<void>()
-  child.stdout!.once('data', () => ready.resolve())
-  child.once('exit', (code) => ready.reject(new Error(`The server exited with code ${code}`)))
-  await ready.promise
 }
 
 async function connects(wrapper: readonly string[], address: string): Promise<boolean> {

@@ -1,7 +1,6 @@
 /** One client of a trial: its process, which produces and consumes continuously, and its reports so far. */
-import { type ChildProcessByStdio, spawn } from 'node:child_process'
-import type { Readable, Writable } from 'node:stream'
 import { deferred } from '@ottla/base'
+import { Child } from '../../support/child.ts'
 import { NODE26, PYTHON, REPOSITORY } from '../../support/processes.ts'
 import type { SteadyReport } from './steady-commands.ts'
 
@@ -46,12 +45,6 @@ export interface Seen {
 const FAILURES_MAX = 1000
 const COMPLAINTS_CHARS_MAX = 4000
 
-/** The running processes, which are killed on exit so that an aborted run does not leak them. */
-const alive = new Set<{ kill(signal: NodeJS.Signals): boolean }>()
-process.once('exit', () => {
-  for (const child of alive) child.kill('SIGKILL')
-})
-
 export class SteadyClient implements AsyncDisposable {
   readonly kind: SteadyKind
   readonly topic: string
@@ -59,12 +52,8 @@ export class SteadyClient implements AsyncDisposable {
   readonly read: Seen[] = []
   /** The client's reports of rejected records and of its own exit. */
   readonly failures: string[] = []
-  readonly #child: ChildProcessByStdio<Writable, Readable, Readable>
-  readonly #exited = deferred<void>()
+  readonly #child: Child
   readonly #finished = deferred<void>()
-  #line = ''
-  /** The client's standard error, mostly about lost connections. */
-  #complaints = ''
 
   /** `credentials` is the path of a file with SteadyCredentials. The kafkajs client takes no credentials. */
   constructor(
@@ -74,50 +63,29 @@ export class SteadyClient implements AsyncDisposable {
     this.kind = kind
     this.topic = fixture.topic
     const credentialArgs = fixture.credentials === undefined ? [] : [fixture.credentials]
-    const [command, ...args] = [
-      ...kind.command,
-      fixture.bootstrap,
-      fixture.topic,
-      String(fixture.partitions),
-      ...credentialArgs,
-    ]
-    this.#child = spawn(command!, args, { stdio: ['pipe', 'pipe', 'pipe'] })
-    alive.add(this.#child)
-    this.#child.stdin.on('error', () => {})
-    this.#child.stdout.on('data', (chunk: Buffer) => this.#take(chunk.toString()))
-    this.#child.stderr.on('data', (chunk: Buffer) => {
-      this.#complaints = (this.#complaints + chunk.toString()).slice(-COMPLAINTS_CHARS_MAX)
-    })
-    this.#child.on('error', (error) => this.#fail(String(error)))
-    this.#child.on('close', () => {
-      alive.delete(this.#child)
-      this.#finished.reject(new Error(`${kind.name} has ended: ${this.#complaints}`))
-      this.#exited.resolve()
+    const command = [...kind.command, fixture.bootstrap, fixture.topic, String(fixture.partitions), ...credentialArgs]
+    this.#child = new Child(command, { stdin: 'pipe', onLine: (line) => this.#take(JSON.parse(line)) })
+    void this.#child.exited.then(() => {
+      this.#finished.reject(new Error(`${kind.name} has ended: ${this.#child.errors.slice(-COMPLAINTS_CHARS_MAX)}`))
     })
     this.#finished.promise.catch(() => {})
   }
 
   /** Stops producing, and resolves when every record has been acknowledged or has failed. */
   async finish(): Promise<void> {
-    this.#child.stdin.end()
+    this.#child.endInput()
     await this.#finished.promise
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#child.kill('SIGKILL')
-    await this.#exited.promise
+    await this.#child.kill()
   }
 
-  #take(text: string): void {
-    const lines = (this.#line + text).split('\n')
-    this.#line = lines.pop()!
-    for (const line of lines) {
-      const report = JSON.parse(line) as SteadyReport
-      if ('acked' in report) this.acked.push(seen(report.acked, report.atMs))
-      else if ('read' in report) this.read.push(seen(report.read, report.atMs))
-      else if ('failed' in report) this.#fail(report.failed)
-      else this.#finished.resolve()
-    }
+  #take(report: SteadyReport): void {
+    if ('acked' in report) this.acked.push(seen(report.acked, report.atMs))
+    else if ('read' in report) this.read.push(seen(report.read, report.atMs))
+    else if ('failed' in report) this.#fail(report.failed)
+    else this.#finished.resolve()
   }
 
   #fail(text: string): void {

@@ -2,12 +2,11 @@
  * Manual test: disaster.ts with three brokers, etcd and SeaweedFS (`micromamba install -c conda-forge seaweedfs`; WEED is the path of its
  * binary). kcat reads the records. Usage: `npm run interop -- disaster`.
  */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3'
 import { useVariables } from '@ottla/base/testing/s3-fixture.ts'
 import { BrokerCluster } from '../../support/broker-cluster.ts'
+import { Child } from '../../support/child.ts'
 import { needs } from '../../support/debian.ts'
 import { reservePorts } from '../../support/ports.ts'
 import { succeed } from '../../support/processes.ts'
@@ -32,9 +31,9 @@ const identities = [{ name: 'ottla', credentials: [keys], actions: ['Admin', 'Re
 writeFileSync(directory.of('s3.json'), JSON.stringify({ identities }))
 const ports = await reservePorts(2 * SERVICES.length)
 const endpoint = `http://127.0.0.1:${ports[SERVICES.indexOf('s3')]}`
-const server = spawn(
-  process.env['WEED'] ?? 'weed',
+const server = new Child(
   [
+    process.env['WEED'] ?? 'weed',
     ...['server', `-dir=${directory.path}`, '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-master.telemetry=false'],
     ...[
       '-master.volumeSizeLimitMB=256',
@@ -48,10 +47,8 @@ const server = spawn(
       `-${name}.port.grpc=${ports[SERVICES.length + at]}`,
     ]),
   ],
-  { stdio: 'ignore', cwd: directory.path },
+  { stdout: 'ignore', stderr: 'ignore', cwd: directory.path },
 )
-await once(server, 'spawn')
-const ended = once(server, 'exit')
 const s3 = new S3Client({ endpoint, region: 'us-east-1', forcePathStyle: true, credentials })
 try {
   await waitUntil('the bucket', () =>
@@ -91,6 +88,5 @@ try {
   })
 } finally {
   s3.destroy()
-  server.kill('SIGKILL')
-  await ended
+  await server.kill()
 }

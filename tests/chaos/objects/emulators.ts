@@ -1,14 +1,12 @@
 /** Runs the emulators of Azure Blob Storage and Google Cloud Storage on 127.0.0.1, each behind a proxy that injects faults. */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { join } from 'node:path'
 import { createContainer, faultyProxy, LOCATION } from '@ottla/base/testing/cloud-fixture.ts'
 import type { FaultyServer } from '@ottla/base/testing/faulty-server.ts'
+import { Child } from '../../support/child.ts'
 import { installedPackage } from '../../support/installed-module.ts'
 import { reservePort } from '../../support/ports.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
-import { waitUntil } from '../../support/wait-until.ts'
 
 export interface Emulator extends AsyncDisposable {
   /** The value of `object.store`, to which a prefix can be appended. */
@@ -75,28 +73,18 @@ export async function startFakeGcsServer(program: string): Promise<Emulator> {
 }
 
 async function startProcess(
-  [command, ...args]: readonly string[],
+  command: readonly string[],
   { port, env }: { port: number; env: Record<string, string> },
 ): Promise<AsyncDisposableStack> {
   await using parts = new AsyncDisposableStack()
   const cwd = parts.use(new TempDirectory('emulator')).path
-  const child = spawn(command!, args, { cwd, env: { ...process.env, ...env }, stdio: ['ignore', 'ignore', 'inherit'] })
-  await once(child, 'spawn')
-  const exited = once(child, 'exit')
-  const kill = (): void => void child.kill('SIGKILL')
-  process.once('exit', kill)
-  parts.defer(async () => {
-    process.off('exit', kill)
-    kill()
-    await exited
-  })
-  await waitUntil('the emulator', () => {
-    assert.equal(child.exitCode, null, 'The emulator has exited')
-    return fetch(`http://127.0.0.1:${port}/`).then(
+  const child = parts.use(new Child(command, { cwd, env, stdout: 'ignore', stderr: 'inherit' }))
+  await child.until('the emulator', () =>
+    fetch(`http://127.0.0.1:${port}/`).then(
       () => true,
       (error: Error) => ({ missing: error.message }),
-    )
-  })
+    ),
+  )
   return parts.move()
 }
 

@@ -2,13 +2,12 @@
  * Runs the object store contract tests against a real S3 server: versitygw, which stores the objects in a directory. It is built
  * with `go install github.com/versity/versitygw/cmd/versitygw@v1.8.0`. Usage: `npm run interop -- s3`.
  */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
 import { after, test } from 'node:test'
 import { S3ObjectStore } from '@ottla/base/objects/s3'
 import { objectContract } from '@ottla/base/testing/object-contract.ts'
 import { useVariables } from '@ottla/base/testing/s3-fixture.ts'
+import { Child } from '../../support/child.ts'
 import { reservePort } from '../../support/ports.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { readBackAfterKill } from '../../support/tiered-records.ts'
@@ -23,16 +22,21 @@ const directory = new TempDirectory('objects')
 mkdirSync(directory.of(BUCKET))
 const port = await reservePort()
 const endpoint = `http://127.0.0.1:${port}`
-const server = spawn(
-  process.env['VERSITYGW'] ?? 'versitygw',
-  ['--port', `127.0.0.1:${port}`, '--access', ACCOUNT.access, '--secret', ACCOUNT.secret, 'posix', directory.path],
-  { stdio: ['ignore', 'ignore', 'inherit'] },
+const server = new Child(
+  [
+    process.env['VERSITYGW'] ?? 'versitygw',
+    '--port',
+    `127.0.0.1:${port}`,
+    '--access',
+    ACCOUNT.access,
+    '--secret',
+    ACCOUNT.secret,
+    'posix',
+    directory.path,
+  ],
+  { stdout: 'ignore', stderr: 'inherit' },
 )
-after(async () => {
-  const ended = once(server, 'exit')
-  server.kill()
-  await ended
-})
+after(() => server.stop())
 
 let stores = 0
 

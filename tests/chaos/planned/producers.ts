@@ -1,7 +1,6 @@
 /** Runs librdkafka's producers during one operation, and compares what they have sent with what the topic holds. */
-import { spawn } from 'node:child_process'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
+import { Child } from '../../support/child.ts'
 import { PYTHON } from '../../support/processes.ts'
 
 /** None of them is idempotent. Even with `retries=0`, librdkafka resends a batch after NOT_LEADER_OR_FOLLOWER, but it reports other errors. */
@@ -42,21 +41,12 @@ export async function produceDuring(target: Target, operate: () => Promise<void>
   const { bootstrap, ca, topic, partitions } = target
   const args = [bootstrap, ca, topic, `${partitions}`, JSON.stringify(Object.values(PRODUCERS))]
   const program = join(import.meta.dirname, 'librdkafka_producers.py')
-  const child = spawn(PYTHON, [program, ...args], { stdio: ['pipe', 'pipe', 'inherit'] })
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
-  const nextLine = async (): Promise<string> => {
-    const { done, value } = await lines.next()
-    if (done) throw new Error('The producers have exited early')
-    return value
-  }
-  try {
-    await nextLine()
-    await operate()
-    child.stdin.end()
-    return JSON.parse(await nextLine()) as Report[]
-  } finally {
-    child.kill('SIGKILL')
-  }
+  await using child = new Child([PYTHON, program, ...args], { stdin: 'pipe', stderr: 'inherit' })
+  await child.untilPrinted(/\n/)
+  await operate()
+  child.endInput()
+  await child.until('the reports', () => child.output.split('\n').length > 2, { timeoutMs: Infinity })
+  return JSON.parse(child.output.split('\n')[1]!) as Report[]
 }
 
 export function tallies(reports: readonly Report[], values: readonly string[]): Tally[] {

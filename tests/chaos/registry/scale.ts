@@ -5,8 +5,6 @@
  * The topic is filled directly, as another registry would have written it. `--other` first measures another registry, such as Karapace, on
  * the same topic. Its shell command gets the variables BOOTSTRAP and PORT, must listen on 127.0.0.1, and should begin with `exec`.
  */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
@@ -15,6 +13,7 @@ import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { Child } from '../../support/child.ts'
 import { reservePort } from '../../support/ports.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { type Reply, schemaOf, send } from './requests.ts'
@@ -66,16 +65,10 @@ async function fill(): Promise<void> {
 
 async function measureOther(command: string): Promise<Record<string, number>> {
   const port = await reservePort()
-  const env = { ...process.env, BOOTSTRAP: broker.bootstrap, PORT: `${port}` }
-  const child = spawn('sh', ['-c', command], { env, stdio: 'ignore' })
-  const exited = once(child, 'exit')
-  try {
-    const base = `http://127.0.0.1:${port}`
-    return { ...(await measureStart(base, { pid: child.pid!, baseMiB: 0 })), ...(await measureRates(base, 'other')) }
-  } finally {
-    child.kill('SIGKILL')
-    await exited
-  }
+  const env = { BOOTSTRAP: broker.bootstrap, PORT: `${port}` }
+  await using child = new Child(['sh', '-c', command], { env, stdout: 'ignore', stderr: 'ignore' })
+  const base = `http://127.0.0.1:${port}`
+  return { ...(await measureStart(base, { pid: child.pid, baseMiB: 0 })), ...(await measureRates(base, 'other')) }
 }
 
 /** Measures the time until the last schema is served. */

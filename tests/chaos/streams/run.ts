@@ -5,10 +5,7 @@
  *
  *     npm run interop -- streams [--kafka] [--seconds 60] [--seed 1]
  */
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { rmSync } from 'node:fs'
-import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
@@ -24,6 +21,7 @@ import {
 } from '@ottla/streams/testing/fault-application.ts'
 import { ApacheKafka } from '../../support/apache-kafka.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { Child } from '../../support/child.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 
@@ -68,16 +66,13 @@ function startOttla(listen: string): Promise<BrokerProcess> {
   return BrokerProcess.start({ dataDir: directory.of('broker'), listen, args })
 }
 
-function startInstance(slot: number, version: string): ChildProcess {
+function startInstance(slot: number, version: string): Child {
   const args = [INSTANCE, broker.bootstrap, directory.of(`state-${slot}`), version]
-  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
-  createInterface(child.stdout).on('line', count)
-  child.on('exit', (code) => code !== null && code !== 0 && failures.push(`Instance ${slot} exited with ${code}`))
+  const child = new Child([process.execPath, ...args], { stderr: 'inherit', onLine: count })
+  void child.exited.then(({ exitCode }) => {
+    if (exitCode !== null && exitCode !== 0) failures.push(`Instance ${slot} exited with ${exitCode}`)
+  })
   return child
-}
-
-async function end(child: ChildProcess, signal: NodeJS.Signals): Promise<void> {
-  if (child.kill(signal)) await once(child, 'exit')
 }
 
 async function pause(send: (signal: NodeJS.Signals) => void): Promise<void> {
@@ -93,13 +88,13 @@ async function injectFaults(endMs: number): Promise<void> {
     await sleep(FAULT_PAUSE_MS + random.below(1000))
     const [kind, slot] = [kinds[turn % kinds.length]!, random.below(INSTANCE_COUNT)]
     count(`fault: ${kind}`)
-    if (kind === 'pause') await pause((signal) => instances[slot]!.kill(signal))
+    if (kind === 'pause') await pause((signal) => instances[slot]!.signal(signal))
     else if (kind === 'broker pause') await pause((signal) => broker.signal(signal))
     else if (kind === 'broker kill') {
       await broker.kill()
       broker = await startOttla(broker.bootstrap)
     } else {
-      await end(instances[slot]!, kind === 'stop' ? 'SIGTERM' : 'SIGKILL')
+      await instances[slot]!.stop(kind === 'stop' ? 'SIGTERM' : 'SIGKILL')
       if (kind === 'lost directory') rmSync(directory.of(`state-${slot}`), { recursive: true, force: true })
       instances[slot] = startInstance(slot, endMs - performance.now() < durationMs / 2 ? 'extended' : 'plain')
     }
@@ -125,7 +120,7 @@ async function check(kafka: Kafka): Promise<void> {
   const compare = async () => compareOutput(await readOutput(client), expected)
   const isDecided = async (): Promise<boolean> => failures.length > 0 || (await compare())?.kind !== 'missing'
   await waitUntil('the complete output', isDecided, { timeoutMs: RECOVERY_MS_MAX, intervalMs: 2_000 })
-  await Promise.all(instances.map((child) => end(child, 'SIGTERM')))
+  await Promise.all(instances.map((child) => child.stop()))
   const difference = await compare()
   if (difference !== null) failures.push(difference.text)
   console.log(`${payments.all.length} input records`, Object.fromEntries([...events].sort()))
@@ -134,7 +129,7 @@ async function check(kafka: Kafka): Promise<void> {
 let broker: ApacheKafka | BrokerProcess = options.kafka
   ? await ApacheKafka.start({ directory: directory.path, settings: SETTINGS })
   : await startOttla('127.0.0.1:0')
-const instances: ChildProcess[] = []
+const instances: Child[] = []
 try {
   await using kafka = new Kafka({ brokers: broker.bootstrap })
   const admin = await kafka.admin()
@@ -145,7 +140,7 @@ try {
   for (let slot = 0; slot < INSTANCE_COUNT; slot++) instances.push(startInstance(slot, 'plain'))
   await check(kafka)
 } finally {
-  await Promise.all(instances.map((child) => end(child, 'SIGKILL')))
+  await Promise.all(instances.map((child) => child.kill()))
   await broker.kill()
 }
 console.log(failures.length === 0 ? 'The committed output equals that of an undisturbed run.' : failures.join('\n'))

@@ -1,7 +1,6 @@
 /** Starts PostgreSQL and Debezium with the settings of docs/develop/change-data.md. */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
+import { Child } from '../../support/child.ts'
 import { manualBlocks } from '../../support/manual-blocks.ts'
 import { reservePorts } from '../../support/ports.ts'
 import { succeed } from '../../support/processes.ts'
@@ -75,12 +74,7 @@ export async function startDatabase({ directory, stack, bootstrap, avroConverter
     const [java, ...options] = (await mavenProgram('debezium', '', [])).slice(0, -1)
     const classPath = [options.pop(), avroConverter ?? []].flat().join(':')
     const args = [...options, classPath, 'org.apache.kafka.connect.cli.ConnectStandalone', ...files]
-    const worker = spawn(java!, args, { cwd: directory.path, stdio: 'ignore' })
-    const exited = once(worker, 'exit')
-    stack.defer(async () => {
-      worker.kill('SIGKILL')
-      await exited
-    })
+    stack.use(new Child([java!, ...args], { cwd: directory.path, stdout: 'ignore', stderr: 'ignore' }))
     const streaming = 'select count(*) from pg_stat_replication'
     await waitUntil('the connectors to stream', async () => Number(await psql(streaming)) === files.length - 1, WAIT)
   }

@@ -2,10 +2,8 @@
  * A client process that runs group members, with the records that they received. The process reads commands and prints records as JSON
  * lines (clients/member-commands.ts).
  */
-import { type ChildProcessByStdio, spawn } from 'node:child_process'
-import type { Readable, Writable } from 'node:stream'
-import { deferred } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
+import { Child } from '../../support/child.ts'
 import type { Command, DeliveredRecord, MemberReport } from '../../support/clients/member-commands.ts'
 
 export interface Program {
@@ -22,59 +20,36 @@ export interface Delivery {
 
 const ERRORS_CHARS_MAX = 4000
 
-/** The running processes, which are killed on exit so that a failed test does not leak them. */
-const alive = new Set<{ kill(signal: NodeJS.Signals): boolean }>()
-process.once('exit', () => {
-  for (const child of alive) child.kill('SIGKILL')
-})
-
 export class MemberProcess implements AsyncDisposable {
-  readonly #child: ChildProcessByStdio<Writable, Readable, Readable>
-  readonly #exited = deferred<void>()
+  readonly #child: Child
   /** The received records, in arrival order. */
   readonly deliveries: Delivery[] = []
-  /** The error messages of the process. */
-  failures = ''
-  #rest = ''
+  #reportedFailures = ''
 
   constructor({ command, args }: Program) {
-    this.#child = spawn(command, args, { stdio: ['pipe', 'pipe', 'pipe'] })
-    alive.add(this.#child)
-    this.#child.stdout.on('data', (chunk: Buffer) => this.#take(chunk.toString()))
-    this.#child.stderr.on('data', (chunk: Buffer) => this.#complain(chunk.toString()))
-    // Ignore write errors, which occur after the process was killed.
-    this.#child.stdin.on('error', () => {})
-    this.#child.on('error', (error) => this.#complain(error.message))
-    this.#child.on('close', () => {
-      alive.delete(this.#child)
-      this.#exited.resolve()
-    })
+    this.#child = new Child([command, ...args], { stdin: 'pipe', onLine: (line) => this.#take(JSON.parse(line)) })
+  }
+
+  /** The latest error messages of the process. */
+  get failures(): string {
+    return this.#child.errors.slice(-ERRORS_CHARS_MAX) + this.#reportedFailures
   }
 
   send(command: Command): void {
-    this.#child.stdin.write(`${JSON.stringify(command)}\n`)
+    this.#child.write(`${JSON.stringify(command)}\n`)
   }
 
   async kill(): Promise<void> {
-    this.#child.kill('SIGKILL')
-    await this.#exited.promise
+    await this.#child.kill()
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.kill()
   }
 
-  #take(text: string): void {
-    const lines = (this.#rest + text).split('\n')
-    this.#rest = lines.pop()!
-    for (const line of lines) {
-      const report = JSON.parse(line) as MemberReport
-      if ('record' in report) this.deliveries.push({ ...report, atMs: systemClock.wallMs() })
-      else if ('failed' in report) this.#complain(`${report.member}: ${report.failed}\n`)
-    }
-  }
-
-  #complain(text: string): void {
-    this.failures = (this.failures + text).slice(-ERRORS_CHARS_MAX)
+  #take(report: MemberReport): void {
+    if ('record' in report) this.deliveries.push({ ...report, atMs: systemClock.wallMs() })
+    else if ('failed' in report)
+      this.#reportedFailures = `${this.#reportedFailures}${report.member}: ${report.failed}\n`.slice(-ERRORS_CHARS_MAX)
   }
 }

@@ -1,7 +1,6 @@
 /** MIT's KDC on a free port of 127.0.0.1, with its own configuration and database in a temporary directory. */
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { existsSync, globSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { Child } from '../../support/child.ts'
 import { FAKETIME } from '../../support/debian.ts'
 import { reservePort } from '../../support/ports.ts'
 import { succeed } from '../../support/processes.ts'
@@ -32,8 +31,7 @@ export class Kdc implements AsyncDisposable {
     KRB5_CLIENT_KTNAME: this.directory.of('absent.keytab'),
     KRB5RCACHEDIR: this.directory.path,
   }
-  #process: ChildProcess | null = null
-  readonly #kill = (): void => void this.#process?.kill('SIGKILL')
+  #process: Child | null = null
 
   static async start(): Promise<Kdc> {
     const kdc = new Kdc()
@@ -109,26 +107,17 @@ export class Kdc implements AsyncDisposable {
   async run(): Promise<void> {
     const starts = (): number => this.log.split('commencing operation').length
     const before = starts()
-    this.#process = spawn('/usr/sbin/krb5kdc', ['-n'], {
-      env: { ...process.env, ...this.environment },
-      stdio: 'ignore',
-    })
-    process.once('exit', this.#kill)
+    this.#process = new Child(['/usr/sbin/krb5kdc', '-n'], { env: this.environment })
     await waitUntil('the KDC to start', () => starts() > before || { missing: this.log })
   }
 
   /** The KDC's port stays open, but it does not respond. */
   freeze(): void {
-    this.#process!.kill('SIGSTOP')
+    this.#process!.signal('SIGSTOP')
   }
 
   async stop(): Promise<void> {
-    if (this.#process === null) return
-    const exited = once(this.#process, 'exit')
-    this.#kill()
-    this.#process = null
-    process.off('exit', this.#kill)
-    await exited
+    await this.#process?.kill()
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -6,8 +6,6 @@
  * Passes if each paid order appears in the result exactly once, and the totals of each customer increase without a gap or a duplicate.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { systemTimers } from '@ottla/base/time'
 import { type Client, openClient } from '@ottla/client'
@@ -18,6 +16,7 @@ import { ADMIN, MECHANISM } from '../../chaos/secured/cluster-files.ts'
 import { OperatorShell } from '../../chaos/secured/operator-shell.ts'
 import { SecurityFixture } from '../../chaos/secured/security-fixture.ts'
 import { CertificateAuthority } from '../../support/certificates.ts'
+import { Child } from '../../support/child.ts'
 import { REPOSITORY } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
@@ -123,8 +122,7 @@ async function runShop(bootstrap: string, open: () => Promise<Client>, meanwhile
   using state = new TempDirectory('shop-state')
   await using client = await open()
   const [command, ...argv] = [...shop, directory.of('shop.properties'), bootstrap, state.path]
-  const child = spawn(command!, ['-Xmx256m', ...argv], { stdio: ['pipe', 'inherit', 'inherit'] })
-  const exited = once(child, 'exit')
+  const child = new Child([command!, '-Xmx256m', ...argv], { stdin: 'pipe', stdout: 'inherit', stderr: 'inherit' })
   try {
     await write(client)
     await untilProcessed(client)
@@ -132,9 +130,9 @@ async function runShop(bootstrap: string, open: () => Promise<Client>, meanwhile
     await write(client)
     await untilProcessed(client)
   } finally {
-    child.stdin.end()
+    child.endInput()
   }
-  assert.deepEqual(await exited, [0, null])
+  assert.deepEqual(await child.exited, { exitCode: 0, signal: null })
   await untilProcessed(client)
   console.log(`The application has processed ${paid} paid orders\n`)
 }

@@ -3,7 +3,6 @@
  * partitions. The same data is read by a consumer, mirrored by a link, and, if CLASSPATH includes MirrorMaker 2, mirrored by that tool to
  * another Ottla broker. Finally, the idle link is measured.
  */
-import { spawn } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { seededRandom } from '@ottla/base'
 import { systemTimers } from '@ottla/base/time'
@@ -13,6 +12,7 @@ import { AssignedConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import { ApacheKafka } from '../../support/apache-kafka.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { Child } from '../../support/child.ts'
 import { ottlaAt } from '../../support/ottla-command.ts'
 import { cpuSecondsOf } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
@@ -94,15 +94,11 @@ async function mirrorMaker(source: ApacheKafka, own: BrokerProcess, directory: T
   ]
   writeFileSync(file, settings.join('\n'))
   const javaArgs = ['-Xmx2G', '-cp', classPath!, 'org.apache.kafka.connect.mirror.MirrorMaker', file]
-  const child = spawn('java', javaArgs, { stdio: 'ignore' })
-  try {
-    await using client = await openClient({ bootstrap: own.bootstrap })
-    await untilStarted(client, () => child.exitCode === null)
-    const costs = { MirrorMaker: () => cpuSecondsOf(child.pid!), ...costsOf(own, source) }
-    await measure('MirrorMaker 2', costs, async () => await untilCopied(client))
-  } finally {
-    child.kill('SIGKILL')
-  }
+  await using child = new Child(['java', ...javaArgs], { stdout: 'ignore', stderr: 'ignore' })
+  await using client = await openClient({ bootstrap: own.bootstrap })
+  await untilStarted(client, () => child.isRunning)
+  const costs = { MirrorMaker: () => cpuSecondsOf(child.pid), ...costsOf(own, source) }
+  await measure('MirrorMaker 2', costs, async () => await untilCopied(client))
 }
 
 const costsOf = (own: BrokerProcess, source: ApacheKafka): Costs => ({

@@ -1,5 +1,4 @@
 /** The clients in the authentication tests: how each produces and consumes a record, and how it reports an authentication failure. */
-import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { deferred } from '@ottla/base'
@@ -8,6 +7,7 @@ import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import kafkajs, { type SASLOptions } from 'kafkajs'
 import { kafkaJars, kafkaObstacle } from '../../support/apache-kafka.ts'
+import { Child } from '../../support/child.ts'
 import { OTTLA, PYTHON, succeed } from '../../support/processes.ts'
 import { SkipError } from '../../support/run-parts.ts'
 import { HANG_MS } from '../../support/wait-until.ts'
@@ -34,28 +34,10 @@ export interface SaslClient {
 const lines = (output: Buffer): string[] => output.toString().trim().split('\n')
 
 /** Starts a program, and stops it at its first output line about authentication. */
-async function firstMatchingLine([program, ...args]: readonly string[], wanted: RegExp): Promise<string> {
-  const { promise, resolve, reject } = deferred<string>()
-  const child = spawn(program!, args, {
-    stdio: ['ignore', 'pipe', 'pipe'],
-    timeout: HANG_MS,
-    killSignal: 'SIGKILL',
-  })
-  let captured = ''
-  const onData = (chunk: Buffer): void => {
-    captured += chunk.toString()
-    const line = captured.split('\n').find((text) => wanted.test(text))
-    if (line !== undefined) resolve(line)
-  }
-  child.stdout.on('data', onData)
-  child.stderr.on('data', onData)
-  child.on('error', reject)
-  child.on('close', () => reject(new Error(`The client exited without an authentication error: ${captured}`)))
-  try {
-    return await promise
-  } finally {
-    child.kill('SIGKILL')
-  }
+async function firstMatchingLine(command: readonly string[], wanted: RegExp): Promise<string> {
+  await using child = new Child(command)
+  const [line] = await child.untilPrinted(new RegExp(`^.*(?:${wanted.source}).*$`, `${wanted.flags}m`))
+  return line
 }
 
 async function errorOf(attempt: Promise<unknown>): Promise<string> {

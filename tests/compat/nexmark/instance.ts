@@ -1,7 +1,6 @@
 /** Starts and observes the process of an application, for either `ottla/streams` or Kafka Streams. */
-import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { createInterface } from 'node:readline'
+import { Child } from '../../support/child.ts'
 import { cpuSecondsOf, NODE26, peakResidentBytes } from '../../support/processes.ts'
 import { type Command, jvmProgram, QUICK_JVM } from '../foreign/toolchains.ts'
 
@@ -27,37 +26,25 @@ export async function commandOf(system: System): Promise<Command> {
 export class Instance implements AsyncDisposable {
   /** The last line that the process has printed. */
   role = 'waiting'
-  readonly #child: ChildProcess
-  readonly #closed: Promise<unknown>
-  readonly #kill = (): void => void this.#child.kill('SIGKILL')
-  #errors = ''
+  readonly #child: Child
 
-  constructor([program, ...args]: Command) {
-    const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
-    this.#child = child
-    this.#closed = once(child, 'close')
-    createInterface(child.stdout).on('line', (line) => (this.role = line))
-    child.stderr.on('data', (chunk: Buffer) => (this.#errors += chunk.toString()))
-    process.once('exit', this.#kill)
+  constructor(command: Command) {
+    this.#child = new Child(command, { onLine: (line) => (this.role = line) })
   }
 
   get usage(): Usage {
-    return { cpuSeconds: cpuSecondsOf(this.#child.pid!), peakBytes: peakResidentBytes(this.#child.pid!) }
+    return { cpuSeconds: cpuSecondsOf(this.#child.pid), peakBytes: peakResidentBytes(this.#child.pid) }
   }
 
   /** Rejects if the process exits before the work is done. */
   async during<T>(work: Promise<T>): Promise<T> {
-    const failure = Promise.race([this.#closed, once(AbortSignal.timeout(WAIT_MS_MAX), 'abort')]).then(() => {
-      throw new Error(
-        `The application has exited or made no progress: ${this.#child.spawnargs.join(' ')}\n${this.#errors}`,
-      )
+    const failure = Promise.race([this.#child.exited, once(AbortSignal.timeout(WAIT_MS_MAX), 'abort')]).then(() => {
+      throw new Error(`The application has exited or made no progress: ${this.#child.command}\n${this.#child.errors}`)
     })
     return await Promise.race([work, failure])
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    process.off('exit', this.#kill)
-    this.#kill()
-    await this.#closed
+    await this.#child.kill()
   }
 }

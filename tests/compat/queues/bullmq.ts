@@ -1,8 +1,8 @@
 /**
  * BullMQ on Debian's `redis-server`, as a process with its own data and port. BullMQ is installed into a cache outside the repository.
  */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
+
+import { Child } from '../../support/child.ts'
 import { installedModule } from '../../support/installed-module.ts'
 import { reservePort } from '../../support/ports.ts'
 import type { JobClient, JobServer } from './job-clients.ts'
@@ -56,20 +56,7 @@ export async function startRedis(
 ): Promise<AsyncDisposable> {
   const durability = synced ? ['--appendonly', 'yes', '--appendfsync', 'always'] : []
   const args = ['--bind', '127.0.0.1', '--port', String(port), '--dir', directory, ...durability]
-  const child = spawn('redis-server', args, { stdio: ['ignore', 'pipe', 'inherit'] })
-  const kill = (): void => void child.kill('SIGKILL')
-  process.once('exit', kill)
-  const closed = once(child, 'close')
-  let log = ''
-  child.stdout.on('data', (chunk) => (log += chunk))
-  while (!log.includes('Ready to accept connections')) {
-    if (child.exitCode !== null) throw new Error(`redis-server exited:\n${log}`)
-    await Promise.race([once(child.stdout, 'data'), closed])
-  }
-  const stop = async (): Promise<void> => {
-    process.off('exit', kill)
-    kill()
-    await closed
-  }
-  return { [Symbol.asyncDispose]: stop }
+  const child = new Child(['redis-server', ...args], { stderr: 'inherit' })
+  await child.untilPrinted(/Ready to accept connections/)
+  return child
 }

@@ -4,8 +4,6 @@
  * three brokers are killed and restarted. Then all faults heal. Fails if a record is lost, finished twice, redelivered after it was
  * finished, or held by two consumers at once, or if the queue does not drain.
  */
-import { type ChildProcessByStdio, spawn } from 'node:child_process'
-import type { Readable, Writable } from 'node:stream'
 import { parseArgs } from 'node:util'
 import { type Random, seededRandom } from '@ottla/base'
 import { systemClock, systemTimers } from '@ottla/base/time'
@@ -15,6 +13,7 @@ import type { ConsumerRecord } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import { readTopic } from '@ottla/client/testing/whole-topic.ts'
 import { CLUSTERS, type FaultyCluster } from '../../chaos/faults/clusters.ts'
+import { Child } from '../../support/child.ts'
 import { NODE26 } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
@@ -60,8 +59,7 @@ const print = (text: string): void => {
 class Workers {
   readonly #options: ConsumerProcessOptions
   readonly #ledger: QueueLedger
-  #child: ChildProcessByStdio<Writable, Readable, null>
-  #rest = ''
+  #child: Child
 
   constructor(options: ConsumerProcessOptions, ledger: QueueLedger) {
     this.#options = options
@@ -79,34 +77,23 @@ class Workers {
 
   /** Makes the consumers accept every record from now on. */
   calmDown(): void {
-    this.#child.stdin.write('calm\n')
+    this.#child.write('calm\n')
   }
 
   async end(): Promise<void> {
-    const child = this.#child
-    const ended = new Promise((resolve) => child.once('close', resolve))
-    child.kill('SIGKILL')
-    await ended
+    await this.#child.kill()
   }
 
-  #start(incarnation: number): ChildProcessByStdio<Writable, Readable, null> {
+  #start(incarnation: number): Child {
     const options = { ...this.#options, seed: `${this.#options.seed} ${incarnation}` }
     const program = new URL('consumer-process.ts', import.meta.url).pathname
-    const child = spawn(NODE26, [program, JSON.stringify(options)], { stdio: ['pipe', 'pipe', 'inherit'] })
-    child.stdin.on('error', () => {})
-    this.#rest = ''
-    child.stdout.on('data', (chunk: Buffer) => this.#take(chunk.toString()))
-    return child
+    const onLine = (line: string): void => this.#take(JSON.parse(line))
+    return new Child([NODE26, program, JSON.stringify(options)], { stdin: 'pipe', stderr: 'inherit', onLine })
   }
 
-  #take(text: string): void {
-    const lines = (this.#rest + text).split('\n')
-    this.#rest = lines.pop()!
-    for (const line of lines) {
-      const event = JSON.parse(line) as QueueEvent
-      if ('note' in event) print(event.note)
-      else this.#ledger.take(event)
-    }
+  #take(event: QueueEvent): void {
+    if ('note' in event) print(event.note)
+    else this.#ledger.take(event)
   }
 }
 

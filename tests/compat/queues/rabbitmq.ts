@@ -2,13 +2,12 @@
  * RabbitMQ on this machine, from Debian's package `rabbitmq-server`, as a process with its own data and ports. Its client for Node is
  * installed into a cache outside the repository.
  */
-import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { Child } from '../../support/child.ts'
 import { installedModule } from '../../support/installed-module.ts'
 import { reservePorts } from '../../support/ports.ts'
 import { run } from '../../support/processes.ts'
-import { waitUntil } from '../../support/wait-until.ts'
 import type { JobQueue, QueueServer } from './job-queue.ts'
 import { TAKEN_MAX } from './kafka-queue.ts'
 
@@ -45,10 +44,10 @@ export async function startRabbitMq(directory: string, type: QueueType): Promise
   const [port, distributionPort, epmdPort] = await reservePorts(3)
   const data = join(directory, 'rabbitmq')
   mkdirSync(data)
-  const child = spawn(SERVER, [], {
-    stdio: 'ignore',
+  const child = new Child([SERVER], {
+    stdout: 'ignore',
+    stderr: 'ignore',
     env: {
-      ...process.env,
       RABBITMQ_NODENAME: `ottla-${process.pid}@localhost`,
       RABBITMQ_NODE_IP_ADDRESS: '127.0.0.1',
       RABBITMQ_NODE_PORT: String(port),
@@ -64,18 +63,16 @@ export async function startRabbitMq(directory: string, type: QueueType): Promise
   })
   const url = `amqp://guest:guest@127.0.0.1:${port}`
   const isServing = async (): Promise<boolean> => {
-    if (child.exitCode !== null) throw new Error('RabbitMQ exited during startup')
     const first = await amqp.connect(url).catch(() => null)
     await first?.close()
     return first !== null
   }
-  await waitUntil('RabbitMQ to start', isServing, { timeoutMs: READY_MS_MAX })
+  await child.until('RabbitMQ to start', isServing, { timeoutMs: READY_MS_MAX })
   return {
-    pid: child.pid!,
+    pid: child.pid,
     queue: (name) => rabbitQueue({ amqp, url }, name, type),
     async [Symbol.asyncDispose]() {
-      child.kill('SIGTERM')
-      await waitUntil('RabbitMQ to stop', () => child.exitCode !== null || child.signalCode !== null)
+      await child.stop()
       // Erlang's port mapper keeps running after its last node has exited.
       await run('epmd', ['-port', String(epmdPort), '-kill'])
     },

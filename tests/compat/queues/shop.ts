@@ -4,12 +4,10 @@
  * rolled out, one is killed, and the server is killed. Both servers fsync before they respond. Fails if Ottla loses a job, a result or a
  * slot.
  */
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { Child } from '../../support/child.ts'
 import { reservePort } from '../../support/ports.ts'
 import { NODE26 } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
@@ -30,7 +28,7 @@ const SERVERS: Record<System, (directory: string, port: number) => Promise<Async
 class Workers {
   /** How often each job has had its effect. */
   readonly effects = new Map<string, number>()
-  readonly #children: ChildProcess[] = []
+  readonly #children: Child[] = []
   readonly #args: string[]
 
   constructor(system: System, port: number) {
@@ -38,26 +36,25 @@ class Workers {
   }
 
   async start(): Promise<void> {
-    const child = spawn(NODE26, this.#args, { stdio: ['ignore', 'pipe', 'inherit'] })
-    this.#children.push(child)
     const ready = Promise.withResolvers<void>()
-    child.once('exit', (code) => ready.reject(new Error(`A worker exited with code ${code}`)))
-    createInterface(child.stdout).on('line', (id) => {
+    const onLine = (id: string): void => {
       if (id === 'ready') ready.resolve()
       else this.effects.set(id, (this.effects.get(id) ?? 0) + 1)
-    })
+    }
+    const child = new Child([NODE26, ...this.#args], { stderr: 'inherit', onLine })
+    this.#children.push(child)
+    void child.exited.then(({ exitCode }) => ready.reject(new Error(`A worker exited with code ${exitCode}`)))
     await ready.promise
   }
 
   async stopOldest(signal: NodeJS.Signals): Promise<void> {
     const child = this.#children.shift()!
-    if (child.exitCode !== null) throw new Error(`A worker exited with code ${child.exitCode}`)
-    child.kill(signal)
-    await once(child, 'close')
+    if (!child.isRunning) throw new Error(`A worker exited with code ${(await child.exited).exitCode}`)
+    await child.stop(signal)
   }
 
   [Symbol.dispose](): void {
-    for (const child of this.#children) child.kill('SIGKILL')
+    for (const child of this.#children) child.signal('SIGKILL')
   }
 }
 

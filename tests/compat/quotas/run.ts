@@ -6,7 +6,6 @@
  *
  * npm run interop -- quotas [--seconds 120]
  */
-import { type ChildProcess, spawn } from 'node:child_process'
 import { parseArgs } from 'node:util'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { type Client, openClient } from '@ottla/client'
@@ -15,6 +14,7 @@ import { AssignedConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { Child } from '../../support/child.ts'
 import { NODE26, PYTHON } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
@@ -32,7 +32,7 @@ const LAST = 'last'
 interface Greedy {
   readonly name: string
   readonly clientId: string
-  readonly start: (bootstrap: string, topic: string) => ChildProcess
+  readonly command: (bootstrap: string, topic: string) => string[]
 }
 
 const fileOf = (name: string): string => new URL(name, import.meta.url).pathname
@@ -40,18 +40,18 @@ const GREEDY: readonly Greedy[] = [
   {
     name: 'Ottla’s client',
     clientId: 'greedy',
-    start: (...args) =>
-      spawn(NODE26, [fileOf('greedy.ts'), ...args], {
-        stdio: ['pipe', 'ignore', 'inherit'],
-      }),
+    command: (...args) => [NODE26, fileOf('greedy.ts'), ...args],
   },
   {
     name: 'librdkafka',
     clientId: 'greedy-librdkafka',
-    start: (...args) =>
-      spawn(PYTHON, [fileOf('greedy.py'), ...args, String(GREEDY_RECORD_BYTES), String(GREEDY_PER_SECOND)], {
-        stdio: ['pipe', 'ignore', 'inherit'],
-      }),
+    command: (...args) => [
+      PYTHON,
+      fileOf('greedy.py'),
+      ...args,
+      String(GREEDY_RECORD_BYTES),
+      String(GREEDY_PER_SECOND),
+    ],
   },
 ]
 
@@ -104,14 +104,14 @@ async function tryOne(client: Client, greedy: Greedy, bootstrap: string): Promis
     const topic = `${greedy.clientId}-${limit ?? 'unlimited'}`
     await createTopics(client, [{ name: topic, partitions: 1 }])
     await alterQuotas(client, [{ entity: { 'client-id': greedy.clientId }, values: { producer_byte_rate: limit } }])
-    const child = greedy.start(bootstrap, topic)
+    const child = new Child(greedy.command(bootstrap, topic), { stdin: 'pipe', stdout: 'ignore', stderr: 'inherit' })
     try {
       await waitUntil('the first record', async () => (await bytesOf(client, topic)) > 0, { intervalMs: EVERY_MS })
       const startMs = systemClock.monotonicMs()
       const other = await notice(client, forMs)
       return { rate: (await bytesOf(client, topic)) / ((systemClock.monotonicMs() - startMs) / 1000), other }
     } finally {
-      child.kill('SIGKILL')
+      await child.kill()
     }
   }
   const free = await during(null, ALONE_MS)

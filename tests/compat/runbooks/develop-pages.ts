@@ -1,6 +1,6 @@
 /** The runbooks of docs/develop. tests/e2e/manual.test.ts runs the TypeScript blocks of these pages. */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
+
+import { Child } from '../../support/child.ts'
 import type { ManualPage } from '../../support/manual-page.ts'
 import { createTopic, produce, startBroker } from './states.ts'
 
@@ -22,14 +22,8 @@ export async function transactions(page: ManualPage): Promise<void> {
   page.substitute("from 'ottla'", `from '${import.meta.resolve('@ottla/client/kafka')}'`)
   await page.run('topic create')
   const file = page.directory.write('billing.mts', [page.take('ts', 'transactionalId')])
-  const program = spawn(process.execPath, [file], { stdio: ['ignore', 'ignore', 'inherit'] })
-  const closed = once(program, 'close')
-  try {
-    await page.runUntilShown('consume invoices')
-  } finally {
-    program.kill('SIGKILL')
-    await closed
-  }
+  await using _program = new Child([process.execPath, file], { stderr: 'inherit' })
+  await page.runUntilShown('consume invoices')
 }
 
 export async function schemas(page: ManualPage): Promise<void> {

@@ -3,15 +3,14 @@
  * between them. Also what its people do in Chromium, which is the same for every identity provider.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { once } from 'node:events'
 import { mkdirSync, readFileSync } from 'node:fs'
 import { openClient } from '@ottla/client'
 import { createAcls, createTopics } from '@ottla/client/admin'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import type { CertificateAuthority } from '../../support/certificates.ts'
+import { Child } from '../../support/child.ts'
 import { CHROMIUM } from '../../support/debian.ts'
 import { sendHttp } from '../../support/http-call.ts'
 import { manualBlocks } from '../../support/manual-blocks.ts'
@@ -142,17 +141,9 @@ async function startNginx(
     `daemon off; master_process off; pid ${directory.of('pid')}; events {}`,
     `http { ${log} ${paths.join(' ')}\n${site}\n}`,
   ])
-  const child = spawn('/usr/sbin/nginx', ['-e', directory.of('errors'), '-c', conf], {
-    stdio: ['ignore', 'ignore', 'inherit'],
-  })
-  const exited = once(child, 'exit')
-  await waitUntil('nginx', async () => (await sendHttp(`http://127.0.0.1:${port}`).catch(() => null)) !== null)
-  return {
-    async [Symbol.asyncDispose]() {
-      child.kill()
-      await exited
-    },
-  }
+  const child = new Child(['/usr/sbin/nginx', '-e', directory.of('errors'), '-c', conf], { stderr: 'inherit' })
+  await child.until('nginx', async () => (await sendHttp(`http://127.0.0.1:${port}`).catch(() => null)) !== null)
+  return child
 }
 
 /** Opens the address, and enters the user's credentials on the provider's page. */

@@ -2,16 +2,15 @@
  * Signs in and out with Dex, which Go builds on first use. This version issues opaque access tokens, and has no address for signing out.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { dirname, join } from 'node:path'
 import { chromium, type Page } from 'playwright-core'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { Child } from '../../support/child.ts'
 import { CHROMIUM } from '../../support/debian.ts'
 import { reservePorts } from '../../support/ports.ts'
 import { succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
-import { HANG_MS, waitUntil } from '../../support/wait-until.ts'
+import { HANG_MS } from '../../support/wait-until.ts'
 import { goProgram } from '../foreign/toolchains.ts'
 import { CLIENT_SECRET, PASSWORD, statusFrom } from './company.ts'
 
@@ -31,15 +30,9 @@ async function startDex(): Promise<AsyncDisposable> {
     PASSWORD,
     join(`${output}`.trim(), 'web'),
   ]
-  const child = spawn(program, args, { stdio: 'ignore' })
-  const exited = once(child, 'exit')
-  await waitUntil('Dex', async () => (await fetch(`${issuer}/keys`).catch(() => null))?.ok === true)
-  return {
-    async [Symbol.asyncDispose]() {
-      child.kill()
-      await exited
-    },
-  }
+  const child = new Child([program, ...args])
+  await child.until('Dex', async () => (await fetch(`${issuer}/keys`).catch(() => null))?.ok === true)
+  return child
 }
 
 function startBroker(directory: TempDirectory, audience: string): Promise<BrokerProcess> {

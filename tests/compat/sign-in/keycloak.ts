@@ -3,13 +3,12 @@
  * company.ts, Confluent's serializers, and the services in front of Apache Kafka. Maven fetches Keycloak into `~/.cache/ottla` on first use.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { parseProperties } from '@ottla/base'
 import { CertificateAuthority } from '../../support/certificates.ts'
+import { Child } from '../../support/child.ts'
 import { reservePorts } from '../../support/ports.ts'
 import { succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
@@ -84,22 +83,17 @@ async function startKeycloak(port: number, realm: object): Promise<Provider & As
   writeFileSync(join(home, 'data/import/company-realm.json'), JSON.stringify(realm))
   const log = openSync(directory.of('log'), 'w')
   const env = {
-    ...process.env,
     JAVA_OPTS: JVM,
     KC_BOOTSTRAP_ADMIN_USERNAME: 'admin',
     KC_BOOTSTRAP_ADMIN_PASSWORD: PASSWORD,
   }
   const args = ['start-dev', '--http-host=127.0.0.1', `--http-port=${port}`, '--cache=local', '--import-realm']
-  const child = spawn(join(home, 'bin/kc.sh'), args, { env, stdio: ['ignore', log, log] })
-  const exited = once(child, 'exit')
-  stack.defer(async () => {
-    child.kill()
-    await exited
-  })
+  const child = new Child([join(home, 'bin/kc.sh'), ...args], { env, stdout: log, stderr: log })
+  stack.defer(async () => void (await child.stop()))
   const origin = `http://127.0.0.1:${port}`
   const issuer = `${origin}/realms/company`
   const isUp = async (): Promise<boolean> => {
-    assert.equal(child.exitCode, null, readFileSync(directory.of('log'), 'utf8'))
+    assert.ok(child.isRunning, readFileSync(directory.of('log'), 'utf8'))
     return (await fetch(issuer).catch(() => null))?.ok === true
   }
   await waitUntil('Keycloak', isUp, { timeoutMs: START_MS_MAX, intervalMs: 1_000 })

@@ -3,15 +3,14 @@
  * warnings go to standard error. Fails if the client or the adapter loses, repeats or rejects more than kafkajs. Arguments select
  * rows by their numbers, from 1.
  */
-import { spawn } from 'node:child_process'
 import { mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { deferred } from '@ottla/base'
 import { Kafka } from '@ottla/client/kafka'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { Child } from '../../support/child.ts'
 import { LIBRARIES, LONG_MS, WAYS } from './ways.ts'
 
 const RUN_MS_MAX = LONG_MS + 110_000
@@ -34,29 +33,26 @@ class Application {
   readonly lines: string[] = []
   /** When the application last reported, or when it will be continued. */
   activeMs = performance.now()
-  readonly #child
+  readonly #child: Child
 
   constructor(args: readonly string[]) {
-    const child = spawn(
-      process.execPath,
-      ['--disable-warning=TimeoutNegativeWarning', join(import.meta.dirname, 'application.ts'), ...args],
-      {
-        stdio: ['ignore', 'pipe', 'inherit'],
-      },
-    )
-    this.#child = child
-    child.on('exit', () => this.started.resolve())
-    createInterface(child.stdout).on('line', (line) => {
+    const onLine = (line: string): void => {
       this.lines.push(line)
       this.started.resolve()
       const frozenMs = line.startsWith('frozen ') ? Number(line.slice(7)) : 0
       this.activeMs = performance.now() + frozenMs
-      if (frozenMs > 0) setTimeout(() => child.kill('SIGCONT'), frozenMs)
+      if (frozenMs > 0) setTimeout(() => this.#child.signal('SIGCONT'), frozenMs)
+    }
+    const node = [process.execPath, '--disable-warning=TimeoutNegativeWarning']
+    this.#child = new Child([...node, join(import.meta.dirname, 'application.ts'), ...args], {
+      stderr: 'inherit',
+      onLine,
     })
+    void this.#child.exited.then(() => this.started.resolve())
   }
 
   get hasCrashed(): boolean {
-    return this.#child.exitCode !== null
+    return !this.#child.isRunning
   }
 
   reported(word: string): string[] {
@@ -64,7 +60,7 @@ class Application {
   }
 
   [Symbol.dispose](): void {
-    this.#child.kill('SIGKILL')
+    this.#child.signal('SIGKILL')
   }
 }
 

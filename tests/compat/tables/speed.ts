@@ -4,13 +4,12 @@
  * less to do: it writes neither keys nor offsets, and does not partition the table.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { seededRandom } from '@ottla/base'
 import { BatchBuilder } from '@ottla/protocol/records'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { Child } from '../../support/child.ts'
 import { reservePort } from '../../support/ports.ts'
 import { cpuSecondsOf, OTTLA, peakResidentBytes } from '../../support/processes.ts'
 import { connect, createTopic, produce } from '../../support/requests.ts'
@@ -87,27 +86,21 @@ function rowsIn(table: string): number {
 }
 
 /** Runs a writer until it exits, or until `isDone`. */
-async function measure([command, ...args]: string[], { log, isDone }: { log: string; isDone: () => boolean }) {
+async function measure(command: string[], { log, isDone }: { log: string; isDone: () => boolean }) {
   const output = openSync(log, 'w')
-  const child = spawn(command!, args, { stdio: ['ignore', output, output] })
-  const exited = once(child, 'exit')
+  await using child = new Child(command, { stdout: output, stderr: output })
   let usage = { cpuSeconds: 0, peakBytes: 0 }
   const hasEnded = (): boolean => {
-    if (child.exitCode !== null || child.signalCode !== null) return true
+    if (!child.isRunning) return true
     try {
-      usage = { peakBytes: peakResidentBytes(child.pid!), cpuSeconds: cpuSecondsOf(child.pid!) }
+      usage = { peakBytes: peakResidentBytes(child.pid), cpuSeconds: cpuSecondsOf(child.pid) }
       return isDone()
     } catch {
       // The process has just exited, or is replacing the version hint.
       return false
     }
   }
-  try {
-    await waitUntil('the writer', hasEnded, { timeoutMs: RUN_MS_MAX, intervalMs: 100 })
-  } finally {
-    child.kill('SIGKILL')
-    await exited
-  }
+  await waitUntil('the writer', hasEnded, { timeoutMs: RUN_MS_MAX, intervalMs: 100 })
   return usage
 }
 

@@ -1,8 +1,7 @@
 /** Starts, kills and replaces the applications that copy a topic in transactions, with one process per application at a time. */
-import { type ChildProcess, spawn } from 'node:child_process'
 import { join } from 'node:path'
-import { deferred } from '@ottla/base'
 import { kafkaJars } from '../../support/apache-kafka.ts'
+import { Child } from '../../support/child.ts'
 import { NODE26, PYTHON, REPOSITORY, succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { type Command, jvmProgram, pythonProgram, QUICK_JVM } from '../foreign/toolchains.ts'
@@ -37,16 +36,24 @@ async function javaCopier(protocol: string) {
 /** An application that copies a topic. Its process is restarted automatically until the application is disposed. */
 export class Copier implements AsyncDisposable {
   readonly #command: Command
-  readonly #children = new Set<ChildProcess>()
-  #newest: ChildProcess | null = null
+  /** Every process so far. The last one is the newest. */
+  readonly #children: Child[] = []
+  #killed: Child | null = null
   #isOver = false
-  /** The output of its processes, excluding startup lines. */
-  readonly events: string[] = []
-  starts = 0
 
   constructor(command: Command) {
     this.#command = command
     this.#start()
+  }
+
+  get starts(): number {
+    return this.#children.length
+  }
+
+  /** The output of its processes, excluding startup lines. */
+  get events(): string[] {
+    const lines = this.#children.flatMap((child) => child.printed.split('\n'))
+    return lines.filter((line) => line !== '' && line !== 'ready' && !line.startsWith('SLF4J'))
   }
 
   /**
@@ -54,7 +61,11 @@ export class Copier implements AsyncDisposable {
    * yet.
    */
   kill(): boolean {
-    return this.#newest?.killed === false && this.#newest.kill('SIGKILL')
+    const newest = this.#children.at(-1)!
+    if (newest === this.#killed || !newest.isRunning) return false
+    this.#killed = newest
+    newest.signal('SIGKILL')
+    return true
   }
 
   /** Starts a second process with the same transactional id. The older process keeps running until it is fenced. */
@@ -73,33 +84,14 @@ export class Copier implements AsyncDisposable {
 
   async #end(signal: NodeJS.Signals): Promise<void> {
     this.#isOver = true
-    const ends = Array.from(this.#children, async (child) => {
-      const ended = deferred<void>()
-      child.once('close', () => ended.resolve())
-      child.kill(signal)
-      await ended.promise
-    })
-    await Promise.all(ends)
+    await Promise.all(this.#children.map((child) => child.stop(signal)))
   }
 
   #start(): void {
-    const [program, ...args] = this.#command
-    const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
-    const end = (): void => void child.kill('SIGKILL')
-    process.once('exit', end)
-    this.#children.add(child)
-    this.#newest = child
-    this.starts++
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.on('data', (chunk: Buffer) => {
-        const lines = String(chunk).split('\n')
-        this.events.push(...lines.filter((line) => line !== '' && line !== 'ready' && !line.startsWith('SLF4J')))
-      })
-    }
-    child.on('close', () => {
-      process.off('exit', end)
-      this.#children.delete(child)
-      if (this.#newest === child && !this.#isOver) this.#start()
+    const child = new Child(this.#command)
+    this.#children.push(child)
+    void child.exited.then(() => {
+      if (this.#children.at(-1) === child && !this.#isOver) this.#start()
     })
   }
 }

@@ -2,8 +2,8 @@
  * Runs kcat group members, one kcat process per member. Argument: bootstrap. tests/compat/groups/member-process.ts
  * describes commands and output. To change its subscription, a member leaves and joins again. Record values must not require JSON escaping.
  */
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
+
+import { Child } from '../child.ts'
 import { commandsOfInput, type JoinCommand, printReport } from './member-commands.ts'
 
 const [bootstrap = ''] = process.argv.slice(2)
@@ -15,7 +15,7 @@ const KCAT = ['--pdeathsig', 'KILL', 'stdbuf', '--output=L', 'kcat']
 
 interface Member {
   readonly joined: JoinCommand
-  readonly kcat: ChildProcess
+  readonly kcat: Child
 }
 
 const members = new Map<string, Member>()
@@ -28,7 +28,7 @@ for await (const command of commandsOfInput()) {
 
 function join(joined: JoinCommand): void {
   const { member } = joined
-  const kcat = spawn('setpriv', [...KCAT, ...kcatArgs(joined)], { stdio: ['ignore', 'inherit', 'inherit'] })
+  const kcat = new Child(['setpriv', ...KCAT, ...kcatArgs(joined)], { stdout: 'inherit', stderr: 'inherit' })
   members.set(member, { joined, kcat })
 }
 
@@ -51,9 +51,7 @@ function kcatArgs({ member, group, topics, assignor, ...times }: JoinCommand): s
 
 /** kcat leaves its group when it receives a termination signal. */
 async function leave(member: string): Promise<void> {
-  const { kcat } = members.get(member)!
-  kcat.kill('SIGTERM')
-  await once(kcat, 'exit')
+  await members.get(member)!.kcat.stop()
   printReport({ member, left: true })
 }
 

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
-import childProcess, { spawn } from 'node:child_process'
+import childProcess from 'node:child_process'
 import { once } from 'node:events'
 import fs, { chmodSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { Child } from '../../../../tests/support/child.ts'
 import { diskContract } from '../testing/disk-contract.ts'
 import { NodeDisk } from './node-disk.ts'
 
@@ -56,11 +57,13 @@ describe('NodeDisk', () => {
   test('a lock excludes other processes, and is released when its holder is killed', async () => {
     const root = newRoot()
     const modulePath = fileURLToPath(new URL('./node-disk.ts', import.meta.url))
-    const holder = spawn(process.execPath, ['--input-type=module', '-e', HOLDER, modulePath, root])
-    await once(holder.stdout, 'data')
+    await using holder = new Child([process.execPath, '--input-type=module', '-e', HOLDER, modulePath, root], {
+      stdin: 'pipe',
+      stderr: 'inherit',
+    })
+    await holder.untilPrinted(/./)
     assert.throws(() => new NodeDisk().lockDirectory(root), { code: 'ELOCKED' })
-    holder.kill('SIGKILL')
-    await once(holder, 'exit')
+    await holder.kill()
     new NodeDisk().lockDirectory(root).release()
   })
 

@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { text } from 'node:stream/consumers'
 import { describe, test } from 'node:test'
+import { run as runProgram } from '../../../../tests/support/processes.ts'
 
 const EXIT_DEADLINE = new URL('./exit-deadline.ts', import.meta.url).href
 const NEVER_MS = 3_600_000
@@ -19,11 +17,8 @@ async function run(code: string, limits: { exitMsMax?: number; killDelayMs?: num
     const deadline = new ExitDeadline(${JSON.stringify(options)})
     ${code}`
   using directory = mkdtempDisposableSync(join(tmpdir(), 'ottla-exit-'))
-  const child = spawn(process.execPath, ['--input-type=module', '--eval', script], {
-    cwd: directory.path,
-    stdio: ['ignore', 'ignore', 'pipe'],
-  })
-  const [log, [exitCode, signal]] = await Promise.all([text(child.stderr), once(child, 'exit')])
+  const args = ['--input-type=module', '--eval', script]
+  const { exitCode, signal, errors: log } = await runProgram(process.execPath, args, { cwd: directory.path })
   const lines = log.split('\n').filter((line) => line.includes('"level":"error"'))
   return { end: signal ?? exitCode, errors: lines.map((line) => JSON.parse(line).message).join('\n') }
 }
