@@ -2,7 +2,6 @@
  * One broker in its own process, started as users start it. The broker is ready when it prints its `ready` line. Its log (standard error)
  * is stored as lines, so that tests can check it.
  */
-
 import { Child } from './child.ts'
 import { OTTLA } from './processes.ts'
 

@@ -1,5 +1,4 @@
 /** One `ottla serve` in its own process, on a free port. */
-
 import { Child } from './child.ts'
 import { OTTLA } from './processes.ts'
 

@@ -1,5 +1,4 @@
 /** librdkafka's idempotent producer in a Python process, which prints a line for each acknowledged record. */
-
 import { Child } from '../../support/child.ts'
 import { PYTHON, REPOSITORY } from '../../support/processes.ts'
 import type { Lane } from './lanes.ts'

@@ -1,7 +1,6 @@
 /**
  * BullMQ on Debian's `redis-server`, as a process with its own data and port. BullMQ is installed into a cache outside the repository.
  */
-
 import { Child } from '../../support/child.ts'
 import { installedModule } from '../../support/installed-module.ts'
 import { reservePort } from '../../support/ports.ts'

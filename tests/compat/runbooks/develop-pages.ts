@@ -1,5 +1,4 @@
 /** The runbooks of docs/develop. tests/e2e/manual.test.ts runs the TypeScript blocks of these pages. */
-
 import { Child } from '../../support/child.ts'
 import type { ManualPage } from '../../support/manual-page.ts'
 import { createTopic, produce, startBroker } from './states.ts'

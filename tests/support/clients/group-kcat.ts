@@ -2,7 +2,6 @@
  * Runs kcat group members, one kcat process per member. Argument: bootstrap. tests/compat/groups/member-process.ts
  * describes commands and output. To change its subscription, a member leaves and joins again. Record values must not require JSON escaping.
  */
-
 import { Child } from '../child.ts'
 import { commandsOfInput, type JoinCommand, printReport } from './member-commands.ts'
 

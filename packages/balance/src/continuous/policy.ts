@@ -2,7 +2,6 @@
  * Decides what the continuous balancer does in each step, from what the cluster shows. It performs no I/O. Its memory consists of timers,
  * averages and the rest of a plan. A new instance continues from the cluster's state (README.md).
  */
-
 import { DAY_MS } from '@ottla/base/time'
 import type { BalancedPartition, ClusterState } from '../cluster-state.ts'
 import { MOVES_IN_FLIGHT_MAX } from '../execution.ts'

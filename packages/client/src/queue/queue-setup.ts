@@ -2,7 +2,6 @@
  * Sets up a queue's resources: a topic and a share group named after it, and a dead-letter topic. Creates any missing resources, and
  * preserves every setting that an operator has configured.
  */
-
 import { DAY_MS } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'

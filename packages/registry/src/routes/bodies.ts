@@ -2,7 +2,6 @@
  * Validates the JSON bodies of requests. Unknown fields are ignored, because newer clients send them, but a field that has a meaning in
  * Confluent's registry is either honored or refused. A null field is treated as omitted, except in a config.
  */
-
 import { isObject } from '@ottla/base'
 import { RegistryError, type RegistryErrorKind } from '../errors.ts'
 import { LATEST, REFERENCES_MAX } from '../rules/references.ts'

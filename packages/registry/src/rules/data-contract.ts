@@ -1,5 +1,4 @@
 /** Determines the metadata and rules of a new version from the request, the previous version and the config. */
-
 import { isObject } from '@ottla/base'
 import type { Config } from '../store/records.ts'
 import { isSameJson, type Metadata, type Rule, type RuleSet, type SchemaContent } from '../store/schema-content.ts'

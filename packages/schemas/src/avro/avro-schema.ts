@@ -1,5 +1,4 @@
 /** Parses Avro schemas. Names, namespaces and logical types are resolved once, so that the reader and the writer see a graph of types. */
-
 import { isObject } from '@ottla/base'
 import { FormatError } from '../byte-reader.ts'
 import { connectType, VARIABLE_DECIMAL } from '../connect-types.ts'

@@ -1,5 +1,4 @@
 /** The validation keywords that have no subschemas: types, constants, and the limits of numbers and strings. */
-
 import { isObject } from '@ottla/base'
 import { decimalOf, isMultiple } from '../json-definition/decimal.ts'
 import { type JsonValue, printJson } from '../json-tree.ts'

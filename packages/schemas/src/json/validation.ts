@@ -1,5 +1,4 @@
 /** The types that the rules of JSON Schema validation share. A subschema is compiled once into a function. */
-
 import { isObject } from '@ottla/base'
 import type { Draft } from '../json-definition/keywords.ts'
 import type { JsonObject, JsonValue } from '../json-tree.ts'

@@ -1,5 +1,4 @@
 /** Checks output records against the settings of their topics: the broker rejects future timestamps, deletes old ones, and has limits. */
-
 import { DAY_MS } from '@ottla/base/time'
 import { describeConfigs } from '@ottla/client/admin'
 import type { ProducerRecord } from '@ottla/client/producer'

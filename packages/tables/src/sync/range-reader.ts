@@ -1,5 +1,4 @@
 /** Reads the committed records of offset ranges, in blocks of bounded size. */
-
 import { DAY_MS } from '@ottla/base/time'
 import { AssignedConsumer, type ConsumerRecord } from '@ottla/client/consumer'
 import type { LastBatch } from './leader-epochs.ts'

@@ -1,5 +1,4 @@
 /** Decides which snapshots and references expire, by the specification's retention policy, and when a table is cleaned. */
-
 import { DAY_MS } from '@ottla/base/time'
 import {
   ancestry,

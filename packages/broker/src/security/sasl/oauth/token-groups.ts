@@ -2,7 +2,6 @@
  * Reads a user's groups from the claims of a verified token. A group that is overlooked would lift its DENY ACLs, so a token is rejected
  * unless all of its groups can be read.
  */
-
 import { isObject } from '@ottla/base'
 import { TokenError } from './json-web-token.ts'
 
