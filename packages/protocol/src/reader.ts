@@ -3,6 +3,8 @@ import { readTimestamp } from './records/int64.ts'
 import { DecodeError, elementsMax, stringBytesMax, type Uuid, ZERO_UUID } from './wire.ts'
 
 const emptyBuffer = Buffer.alloc(0)
+/** A longer string takes more time to compare than to decode. */
+const RECENT_STRING_BYTES_MAX = 48
 
 /** Reads one message from `buffer[at, end)`. Returned buffers are views that share its memory. */
 export class Reader {
@@ -12,6 +14,11 @@ export class Reader {
   /** The maximum number of array elements in a message. A client may raise this limit for responses to its own requests. */
   elementsMax = elementsMax
   #elements = 0
+  /**
+   * The last string of each size, once the reader is reused. Consecutive requests repeat their client id and topic, and a new string would
+   * cost a native call, and a new hash for its first lookup in a map.
+   */
+  #recentStrings: string[] | null = null
 
   constructor(buffer: Buffer, start = 0, end = buffer.length) {
     this.buffer = buffer
@@ -27,6 +34,7 @@ export class Reader {
     this.at = start
     this.end = end
     this.#elements = 0
+    this.#recentStrings ??= new Array<string>(RECENT_STRING_BYTES_MAX + 1).fill('')
   }
 
   get remaining(): number {
@@ -138,7 +146,11 @@ export class Reader {
   utf8(size: number): string {
     if (size === 0) return ''
     const at = this.take(size)
-    return this.buffer.utf8Slice(at, at + size)
+    const recent = this.#recentStrings
+    if (recent === null || size > RECENT_STRING_BYTES_MAX) return this.buffer.utf8Slice(at, at + size)
+    if (recent[size]!.length !== size || !isAsciiAt(recent[size]!, this.buffer, at))
+      recent[size] = this.buffer.utf8Slice(at, at + size)
+    return recent[size]!
   }
 
   /** Returns a view of `size` bytes, without a copy. */
@@ -266,5 +278,14 @@ function stringSize(size: number): number {
 
 function isZero(buffer: Buffer, at: number, size: number): boolean {
   for (let index = at; index < at + size; index++) if (buffer[index] !== 0) return false
+  return true
+}
+
+/**
+ * Whether the bytes at `at` spell `text`, which was decoded from as many bytes as it has characters. So each of those is ASCII or U+FFFD,
+ * which equals no byte. The comparison runs backwards, because names tend to share their prefix.
+ */
+function isAsciiAt(text: string, buffer: Buffer, at: number): boolean {
+  for (let index = text.length - 1; index >= 0; index--) if (text.charCodeAt(index) !== buffer[at + index]) return false
   return true
 }
