@@ -20,6 +20,8 @@ import { handshakeProblem } from './tls/handshake-problem.ts'
 const LINGER_MS_MAX = 1_000
 /** After `end`, the connection is closed if its pending writes make no progress for this long. */
 const UNSENT_MS_MAX = 10_000
+/** The parts of a write are copied into one buffer up to this total size, because Node's cost for each part of a writev is higher. */
+const JOINED_BYTES_MAX = 2048
 
 export interface ConnectionOnSocketOptions {
   /** The shared read buffers, or null if each read allocates its own buffer. */
@@ -118,8 +120,8 @@ export class ConnectionOnSocket implements Connection {
     }
     const last = parts.length - 1
     assert(last >= 0, 'A write requires at least one buffer')
-    if (last === 0) {
-      socket.write(parts[0]!, written)
+    if (last === 0 || areSmall(parts)) {
+      socket.write(last === 0 ? parts[0]! : Buffer.concat(parts), written)
       return
     }
     socket.cork()
@@ -195,6 +197,10 @@ export class ConnectionOnSocket implements Connection {
   #peer(): string {
     return `${this.remoteAddress}:${this.remotePort}`
   }
+}
+
+function areSmall(parts: readonly Uint8Array[]): boolean {
+  return parts.reduce((bytes, { length }) => bytes + length, 0) <= JOINED_BYTES_MAX
 }
 
 /** Wraps a socket error. It may be a handshake failure, because TLS 1.3 reports a rejected client certificate after the handshake. */
