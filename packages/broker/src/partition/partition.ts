@@ -309,7 +309,7 @@ export class Partition implements FollowedPartition {
     this.tiering.roleBegins()
     if (!this.isLeader) {
       this.#endLeaderRole()
-      this.#follower = new FollowerRole(this.#followerHost())
+      this.#follower = new FollowerRole(new Partition.#FollowerHost(this))
       return
     }
     this.#follower = null
@@ -341,40 +341,70 @@ export class Partition implements FollowedPartition {
     this.#takeRole()
   }
 
-  #followerHost(): FollowerHost {
-    const { topicId, topicName, index, leaderEpoch, removedTombstones } = this
-    const storage = (): PartitionStorage => this.storage
-    const highWatermark = this.#highWatermark
-    const rules = (): PartitionRules => this.#rules
-    return {
-      topicId,
-      topicName,
-      index,
-      leaderEpoch,
-      probes: this.#ports.probes,
-      log: this.log,
-      get storage() {
-        return storage()
-      },
-      logger: this.#logger,
-      work: this.#followerWork,
-      get highWatermark() {
-        return highWatermark.offset
-      },
-      advanceHighWatermark: (offset) => {
-        if (highWatermark.advance(offset)) this.waiters.wake()
-      },
-      truncated: () => this.#truncated(),
-      advanceLogStart: (offset) => this.#ports.advanceLogStart(this, offset),
-      get rules() {
-        return rules()
-      },
-      removedTombstones,
-      saveCleanOffset: this.#saveCleanOffset,
-      truncatedRecords: this.truncatedRecords,
-      admit: (bytes) => this.#reserve?.admitReplicated(bytes) ?? true,
-      outOfSpace: this.#ports.outOfSpace,
-      follows: (role) => this.#follower === role && !this.#isResigned,
+  /**
+   * The partition as its follower role sees it. This is a class, because V8 stores an object literal with getters as a hash table, and a
+   * follower reads it many times for each partition of each fetch.
+   */
+  static readonly #FollowerHost = class implements FollowerHost {
+    readonly topicId: string
+    readonly topicName: string
+    readonly index: number
+    readonly leaderEpoch: number
+    readonly log: Log
+    readonly probes: FollowerHost['probes']
+    readonly work: FollowerWork
+    readonly #partition: Partition
+
+    constructor(partition: Partition) {
+      this.topicId = partition.topicId
+      this.topicName = partition.topicName
+      this.index = partition.index
+      this.leaderEpoch = partition.leaderEpoch
+      this.log = partition.log
+      this.probes = partition.#ports.probes
+      this.work = partition.#followerWork
+      this.#partition = partition
+    }
+
+    get storage(): PartitionStorage {
+      return this.#partition.storage
+    }
+    get rules(): PartitionRules {
+      return this.#partition.#rules
+    }
+    get highWatermark(): number {
+      return this.#partition.highWatermark
+    }
+    get removedTombstones(): RemovedTombstones {
+      return this.#partition.removedTombstones
+    }
+    get truncatedRecords(): Pick<TruncatedRecords, 'save'> {
+      return this.#partition.truncatedRecords
+    }
+    get logger(): Logger {
+      return this.#partition.#logger
+    }
+
+    advanceHighWatermark(offset: number): void {
+      if (this.#partition.#highWatermark.advance(offset)) this.#partition.waiters.wake()
+    }
+    truncated(): void {
+      this.#partition.#truncated()
+    }
+    advanceLogStart(offset: number): Promise<void> {
+      return this.#partition.#ports.advanceLogStart(this.#partition, offset)
+    }
+    saveCleanOffset(offset: number): Promise<void> {
+      return this.#partition.#saveCleanOffset(offset)
+    }
+    admit(bytes: number): boolean {
+      return this.#partition.#reserve?.admitReplicated(bytes) ?? true
+    }
+    outOfSpace(): void {
+      this.#partition.#ports.outOfSpace()
+    }
+    follows(role: FollowerRole): boolean {
+      return this.#partition.#follower === role && !this.#partition.#isResigned
     }
   }
 

@@ -469,10 +469,8 @@ export class FetchOperation implements PartitionFetch {
     if (context.apiVersion < ENDPOINTS_FROM) return
     const hints = new LeaderHints(this.parts.image(), context.listener)
     for (const { target, partition, response: entry } of included) {
-      if (partition?.leaderRole?.isAbandoned === true) continue
-      const leader = ERRORS_WITH_LEADER.has(entry.errorCode)
-        ? hints.of(target.requested.topicId, entry.partitionIndex)
-        : undefined
+      if (!ERRORS_WITH_LEADER.has(entry.errorCode) || partition?.leaderRole?.isAbandoned === true) continue
+      const leader = hints.of(target.requested.topicId, entry.partitionIndex)
       if (leader !== undefined) entry.currentLeader = leader
     }
     const { endpoints } = hints
