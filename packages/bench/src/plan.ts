@@ -10,6 +10,7 @@ import { footprintRows } from './rows/footprint-rows.ts'
 import { groupRows } from './rows/group-rows.ts'
 import { growthRows } from './rows/growth-rows.ts'
 import { latencyRows } from './rows/latency-rows.ts'
+import { partitionRows } from './rows/partition-rows.ts'
 import { raceRows } from './rows/race-rows.ts'
 import { readRows } from './rows/read-rows.ts'
 import { replicatedRows } from './rows/replicated-rows.ts'
@@ -38,6 +39,7 @@ const GROUPS = [
   clusterRows,
   sizingRows,
   aclRows,
+  partitionRows,
   floorRows,
   diskRows,
   raceRows,

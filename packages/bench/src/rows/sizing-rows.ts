@@ -71,9 +71,9 @@ function contenderOf({ bench, ottla }: Field, sizing: Sizing, usesTls: boolean):
 }
 
 /** Runs the load, and adds the CPU time of the leader and of the average follower, if there are followers. */
-async function byRole(
+export async function byRole(
   { pids }: LiveBroker,
-  { load, unit }: Sizing,
+  { load, unit }: Pick<Sizing, 'load' | 'unit'>,
   produce: () => Promise<{ requests: number; seconds: number }>,
 ): Promise<Work> {
   const [leader, followers] = [pids.slice(0, 1), pids.slice(1)]
