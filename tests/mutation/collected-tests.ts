@@ -15,18 +15,28 @@ export interface CollectedTest {
   run(): Promise<void>
 }
 
+interface Hooks {
+  /** Those that have not run yet. */
+  readonly before: (() => unknown)[]
+  readonly afterEach: (() => unknown)[]
+}
+
 let collected: CollectedTest[] = []
+/** The hooks of the file that is being loaded. They apply to all of its tests, even if they are declared in a suite. */
+let hooks: Hooks = { before: [], afterEach: [] }
 
 /** Loads a test file, and returns its tests. */
 export async function collectTests(path: string): Promise<CollectedTest[]> {
   collected = []
+  hooks = { before: [], afterEach: [] }
   await import(pathToFileURL(path).href)
   return collected
 }
 
 export function test(...declaration: Declaration): void {
   const body = bodyOf(declaration)
-  if (body !== null) collected.push({ name: declaration[0], run: () => run(body) })
+  const own = hooks
+  if (body !== null) collected.push({ name: declaration[0], run: () => runWithHooks(body, own) })
 }
 
 export function describe(...declaration: Declaration): void {
@@ -35,6 +45,14 @@ export function describe(...declaration: Declaration): void {
 
 export { test as it }
 
+export function before(hook: () => unknown): void {
+  hooks.before.push(hook)
+}
+
+export function afterEach(hook: () => unknown): void {
+  hooks.afterEach.push(hook)
+}
+
 /** The process is killed after its last mutant, so a file's final cleanup never runs. */
 export function after(): void {}
 
@@ -42,6 +60,15 @@ export function after(): void {}
 function bodyOf(declaration: Declaration): Body | null {
   if (declaration.length === 2) return declaration[1]
   return declaration[1].skip ? null : declaration[2]
+}
+
+async function runWithHooks(body: Body, { before, afterEach }: Hooks): Promise<void> {
+  for (const hook of before.splice(0)) await hook()
+  try {
+    await run(body)
+  } finally {
+    for (const hook of afterEach) await hook()
+  }
 }
 
 async function run(body: Body): Promise<void> {

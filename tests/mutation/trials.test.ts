@@ -99,3 +99,20 @@ test('a seed fixes the order of the mutants, whichever others there are', () => 
   assert.notDeepEqual(shuffled(mutants, 'two'), order)
   assert.deepEqual(shuffled(mutants.slice(1).toReversed(), 'one'), order.toSpliced(order.indexOf(mutants[0]!), 1))
 })
+
+test('a file’s hooks run before its first test, and after each', async () => {
+  const tests = `
+    import { afterEach, before } from 'node:test'
+    const state = { starts: 0, isDirty: false }
+    before(async () => state.starts++)
+    afterEach(() => (state.isDirty = false))
+    test('due', async () => {
+      assert.deepEqual(state, { starts: 1, isDirty: false })
+      state.isDirty = true
+      assert.ok((await load()).isDue(6))
+    })`
+  assert.deepEqual(await verdicts({ source: IS_DUE, tests }, { replacements: ['now <= 5', 'now >= 5'] }), {
+    verdicts: ['killed', 'survived'],
+    unusable: [],
+  })
+})

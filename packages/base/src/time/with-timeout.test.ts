@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import { deferred } from '../deferred.ts'
 import { FakeTime } from '../testing/fake-time.ts'
 import { withTimeout } from './with-timeout.ts'
@@ -16,7 +16,7 @@ for (const [name, work, expected] of [
 ] as const) {
   test(`work that ${name} in time settles the wait, and cancels the timer`, async () => {
     const timers = new FakeTime()
-    const onTimeout = test.mock.fn()
+    const onTimeout = mock.fn()
     assert.equal(await withTimeout<string>(work, { timers, timeoutMs: 10, onTimeout }).catch(String), expected)
     await timers.run(10)
     assert.equal(onTimeout.mock.callCount(), 0)
