@@ -39,7 +39,7 @@ test('a store is opened once for all files below a root, again after a failure, 
 
 test('a part of a file is never taken for the whole, nor for the range that was asked for', async (t) => {
   const store = new MemoryObjectStore({ clock: new FakeTime() })
-  const storage = new Storage(async () => store)
+  const storage = new Storage(async (url) => (url === 's3://lake' ? store : assert.fail(url)))
   await storage.write('s3://lake/a', bytesSource(Buffer.from('abc')))
   const read = async (position: number, bytes: number) =>
     `${await storage.readRange('s3://lake/a', { position, bytes })}`

@@ -1,11 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { gzipSync } from 'node:zlib'
 import { parquetMetadata } from 'hyparquet'
+import { parquetWriteBuffer } from 'hyparquet-writer'
 import type { Field, StructType } from '../format/schema.ts'
+import { range } from '../testing/lake.ts'
 import { MemoryFiles, RecordFixture } from '../testing/record-fixture.ts'
+import { valueCountIn } from './column-chunk.ts'
 import { DayFiles, ROW_GROUP_VALUES_MAX } from './day-files.ts'
-import { mergeFiles } from './merge-files.ts'
+import { mergeFiles, rowGroupsOf } from './merge-files.ts'
 import { ParquetFile } from './parquet-file.ts'
+import { parquetSchemaOf } from './parquet-schema.ts'
+import { integersOf, mayHaveColumns } from './partial-reads.ts'
 
 const schemaOf = (type: Field['type']): StructType => ({
   type: 'struct',
@@ -17,7 +23,12 @@ function written(type: Field['type'], ...groups: unknown[][]) {
   const parquet = new ParquetFile(schemaOf(type))
   for (const values of groups) parquet.addRowGroup(values.map((value) => [value]))
   const { pieces, file } = parquet.finish()
-  return { statistics: file.columns[0]!, metadata: metadataOf(Buffer.concat(pieces)) }
+  return {
+    statistics: file.columns[0]!,
+    metadata: metadataOf(Buffer.concat(pieces)),
+    file,
+    content: Buffer.concat(pieces),
+  }
 }
 
 test('the bounds of strings follow the order of UTF-8, and enclose long values', () => {
@@ -107,4 +118,172 @@ test('merged files have one row group, and the same rows under the current schem
     merged.map(({ rows, splitOffsets }) => [rows, splitOffsets]),
     [[4, [4]]],
   )
+})
+
+const LIST = { type: 'list', 'element-id': 9, 'element-required': false, element: 'int' } as const
+
+test('the footer and the statistics describe each row group', () => {
+  const { metadata, file, statistics, content } = written('int', [5, null], [9, 2, null], [4])
+  const chunks = metadata.row_groups.map(({ columns }) => columns[0]!.meta_data!)
+  const sizes = chunks.map((chunk) => Number(chunk.total_compressed_size))
+  const starts = [4, 4 + sizes[0]!, 4 + sizes[0]! + sizes[1]!]
+  assert.deepEqual(
+    metadata.row_groups.map((group) => [
+      Number(group.file_offset),
+      Number(group.total_compressed_size),
+      group.total_byte_size,
+    ]),
+    chunks.map((chunk, i) => [starts[i], sizes[i], chunk.total_uncompressed_size]),
+  )
+  assert.deepEqual([file.rows, file.bytes, file.splitOffsets], [6, content.length, starts])
+  assert.deepEqual(statistics, {
+    id: 7,
+    type: 'int',
+    values: 6,
+    nulls: 2,
+    bytes: starts[2]! + sizes[2]! - 4,
+    lower: 2,
+    upper: 9,
+  })
+  assert.match(metadata.created_by!, /^ottla version \d/)
+  const { bytes: _, ...ofNulls } = written('string', [null]).statistics
+  assert.deepEqual(ofNulls, { id: 7, type: 'string', values: 1, nulls: 1 })
+})
+
+test('a bound of a row group is marked as exact unless it was truncated', () => {
+  const exactness = (...values: string[]) => {
+    const { is_min_value_exact, is_max_value_exact } = written('string', values).metadata.row_groups[0]!.columns[0]!
+      .meta_data!.statistics!
+    return [is_min_value_exact, is_max_value_exact]
+  }
+  assert.deepEqual(exactness('a'.repeat(128), 'b'.repeat(129)), [true, false])
+  assert.deepEqual(exactness('a'.repeat(129), 'b'.repeat(128)), [false, true])
+})
+
+test('repeated values get a dictionary, except for booleans and negative zeros, and all values are read back', async () => {
+  const repeated = (...values: unknown[]) => range(0, 2_000).map((i) => values[i % values.length])
+  for (const [type, values, hasDictionary] of [
+    ['string', repeated('a', 'b', null), true],
+    ['string', range(0, 2_000).map((i) => (i % 3 === 0 ? null : `é${i}`)), false],
+    ['double', repeated(0, 1), true],
+    ['double', repeated(0, -0), false],
+    ['float', repeated(0, -0), false],
+    ['boolean', repeated(true, false), false],
+  ] as const) {
+    const { metadata, content } = written(type, values)
+    const chunk = metadata.row_groups[0]!.columns[0]!
+    assert.deepEqual(
+      [
+        chunk.meta_data!.encodings.includes('RLE_DICTIONARY'),
+        chunk.meta_data!.encodings.includes('PLAIN') || hasDictionary,
+        chunk.meta_data!.codec,
+      ],
+      [hasDictionary, true, 'ZSTD'],
+    )
+    const [group] = await Array.fromAsync(rowGroupsOf(content, schemaOf(type)))
+    assert.deepEqual(
+      group!.rows.map(([value]) => (value instanceof Uint8Array ? `${Buffer.from(value)}` : value)),
+      values,
+    )
+  }
+})
+
+test('nested lists keep their nulls and their empty lists, and a row group is weighed by its values', async () => {
+  const type = { ...LIST, 'element-id': 8, element: LIST }
+  const values = [[[1, null], [], null, [2]], [], null, [[3]]]
+  const { content, metadata } = written(type, values)
+  const rows = values.map((value) => [value])
+  const bytes = Number(metadata.row_groups[0]!.total_byte_size)
+  assert.deepEqual(await Array.fromAsync(rowGroupsOf(content, schemaOf(type))), [{ rows, bytes, values: 8 }])
+  assert.equal(valueCountIn(rows, parquetSchemaOf(schemaOf(type)).leaves[0]!), 3)
+  const wide = {
+    type: 'struct',
+    fields: [1, 2, 3].map((id) => ({ id, name: `c${id}`, required: false, type: 'int' as const })),
+  } as const
+  assert.deepEqual(await Array.fromAsync(rowGroupsOf(content, wide)), [
+    { rows: Array(4).fill([null, null, null]), bytes, values: 12 },
+  ])
+})
+
+test('beyond the budget the largest file is stored, a new schema stores all, and values are counted in both kinds', async () => {
+  const files = new MemoryFiles()
+  const schema = schemaOf('int')
+  const days = new DayFiles({ files, bytesMax: 8_000 })
+  for (const day of [1, 2, 2, 3]) await days.add([[day], [null]], { day, schema })
+  assert.deepEqual([days.count, files.contents.size], [3, 0])
+  await days.add([[2]], { day: 2, schema })
+  assert.deepEqual([days.count, files.contents.size, days.valueCountOf(7), days.valueCountOf(8)], [3, 1, 5, 0])
+  await days.add([[3]], { day: 3, schema })
+  assert.equal(files.contents.size, 1)
+  await days.add([[1n]], { day: 1, schema: schemaOf('long') })
+  assert.deepEqual(
+    (await days.finish()).map(({ day, rows }) => [day, rows]),
+    [
+      [2, 5],
+      [1, 2],
+      [3, 3],
+      [1, 1],
+    ],
+  )
+})
+
+test('a file can be uploaded in parts of any size', async () => {
+  const parts: Buffer[] = []
+  const write: MemoryFiles['write'] = async (source) => {
+    for (let position = 0; position < source.size; position += 7) {
+      const part = Buffer.alloc(7)
+      parts.push(part.subarray(0, await source.read(part, position)))
+    }
+    return 'path'
+  }
+  const days = new DayFiles({ files: Object.assign(new MemoryFiles(), { write }), bytesMax: 2 ** 20 })
+  const schema = schemaOf('int')
+  for (const value of [1, 2]) await days.add([[value]], { day: 0, schema })
+  await days.finish()
+  assert.deepEqual(Buffer.concat(parts), written('int', [1], [2]).content)
+})
+
+test('merging ends a row group at half of the limit of bytes or of values', async () => {
+  const cases: [Field['type'], unknown][] = [
+    ['binary', Buffer.alloc(3.1 * 2 ** 20)],
+    [LIST, Array(ROW_GROUP_VALUES_MAX / 4).fill(null)],
+  ]
+  for (const [type, value] of cases) {
+    const files = new MemoryFiles()
+    const { content, file } = written(type, [value])
+    files.contents.set('a', content)
+    const inputs = Array(3).fill({ ...file, path: 'a' })
+    const [merged] = await mergeFiles({ inputs, day: 0, schema: schemaOf(type), files })
+    assert.deepEqual(
+      metadataOf(files.contents.get(merged!.path)!).row_groups.map(({ num_rows }) => num_rows),
+      [2n, 1n],
+    )
+  }
+  assert.deepEqual(await mergeFiles({ inputs: [], day: 0, schema: schemaOf('int'), files: new MemoryFiles() }), [])
+})
+
+test('columns are found by their ids, and a file without ids may have any', async () => {
+  const files = new MemoryFiles()
+  const stored = (path: string, content: Buffer) => {
+    files.contents.set(path, content)
+    return { path, bytes: content.length }
+  }
+  const own = stored('own', written('int', [1, null], [3]).content)
+  const imported = stored('imported', Buffer.from(parquetWriteBuffer({ columnData: [{ name: 'x', data: [1] }] })))
+  assert.deepEqual(await Array.fromAsync(integersOf(own, { files, ids: [7] })), [[[1], [null]], [[3]]])
+  assert.deepEqual(await Array.fromAsync(integersOf(own, { files, ids: [7, 8] })), [])
+  const answers = [
+    mayHaveColumns(own, { files, ids: [8, 7] }),
+    mayHaveColumns(own, { files, ids: [8] }),
+    mayHaveColumns(imported, { files, ids: [8] }),
+  ]
+  assert.deepEqual(await Promise.all(answers), [true, false, true])
+})
+
+test('the gzip pages of another engine are read', async () => {
+  const schema = parquetSchemaOf(schemaOf('int')).elements
+  const compressors = { GZIP: (page: Uint8Array) => gzipSync(page) }
+  const content = parquetWriteBuffer({ columnData: [{ name: 'x', data: [1, 2] }], schema, codec: 'GZIP', compressors })
+  const [group] = await Array.fromAsync(rowGroupsOf(Buffer.from(content), schemaOf('int')))
+  assert.deepEqual(group!.rows, [[1], [2]])
 })

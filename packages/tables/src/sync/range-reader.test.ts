@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DAY_MS } from '@ottla/base/time'
+import type { ConsumerRecord } from '@ottla/client/consumer'
 import { TOPIC_ID } from '@ottla/client/testing/fake-broker.ts'
 import { SyncFixture } from '../testing/sync-fixture.ts'
-import { type RangeOptions, RangeReader } from './range-reader.ts'
+import { memoryOf, type RangeOptions, RangeReader } from './range-reader.ts'
 
 /** Reads a partition with four batches of two records, and a transaction marker. */
 async function read(prepare: (fixture: SyncFixture) => Partial<RangeOptions>) {
@@ -55,4 +57,25 @@ test('the records of a recreated topic are not read', async () => {
   const { blocks, next, failure } = await read(() => ({ topicId: 'earlier' }))
   assert.deepEqual([blocks, next], [[[]], 1])
   assert.match(String(failure), /has changed while it was read/)
+})
+
+test('a block is full at exactly its limit, and a record counts with its key, its headers and their objects', async () => {
+  assert.deepEqual((await read(() => ({ blockBytesMax: 753 }))).blocks[0], [1, 2, 3])
+  assert.deepEqual((await read(() => ({ blockBytesMax: 754 }))).blocks[0], [1, 2, 3, 4, 5])
+  const headers = [
+    { key: 'abcd', value: Buffer.alloc(8) },
+    { key: '', value: null },
+  ]
+  assert.equal(memoryOf({ key: Buffer.alloc(1), value: Buffer.alloc(2), headers } as unknown as ConsumerRecord), 765)
+})
+
+test('a block ends at 2,000 days, however small its records are', async () => {
+  const { blocks } = await read(({ log }) => {
+    for (let day = 1; day <= 2_001; day++) log.append(['a'], { timestampMs: day * DAY_MS })
+    return { ranges: [{ partition: 0, from: 0, until: log.end }], durationMs: 60_000 }
+  })
+  assert.deepEqual(
+    blocks.map(({ length }) => length),
+    [8 + 1_999, 2],
+  )
 })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ZERO_UUID } from '@ottla/protocol'
-import { type ReadPlan, readPlanOf } from './read-plan.ts'
+import { offsetCountOf, problemOf, type ReadPlan, readPlanOf } from './read-plan.ts'
 
 type Case = readonly [
   name: string,
@@ -50,3 +50,23 @@ for (const [name, [tableId, offsets], [topicId, ...extents], plan] of CASES) {
     )
   })
 }
+
+test('ranges are counted by their offsets', () => {
+  assert.deepEqual([offsetCountOf([]), offsetCountOf([range(0, 5, 8), range(1, 2, 6)])], [0, 7])
+})
+
+test('every plan but a readable one without a loss stops the table, and says why', () => {
+  const cases: [ReadPlan, RegExp][] = [
+    [readable([range(0, 5, 8)]), /^null$/],
+    [{ is: 'recreated' }, /was recreated/],
+    [
+      { is: 'ahead', partition: 1, offset: 9, end: 8 },
+      /partition 1 of "t" up to offset 9, but that partition ends at 8:/,
+    ],
+    [{ is: 'ahead', partition: 1, offset: 9, end: null }, /but that partition does not exist:/],
+    [{ is: 'diverged', partition: 1, offset: 9 }, /^Partition 1 of "t" was truncated to offset 9/],
+    [readable([], [range(1, 4, 7)]), /^Offsets 4 to 6 of partition 1 of "t" were deleted/],
+    [readable([], [range(1, 4, 7), range(2, 1, 3)]), /of "t", and 2 of other partitions, were deleted/],
+  ]
+  for (const [plan, expected] of cases) assert.match(`${problemOf(plan, { topic: 't', table: 'a.t' })}`, expected)
+})

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ObjectStoreError } from '@ottla/base/objects'
+import { DAY_MS } from '@ottla/base/time'
 import { FakeRegistry } from '@ottla/client/testing/fake-registry.ts'
-import { range } from '../testing/lake.ts'
+import { intercepted, range } from '../testing/lake.ts'
 import { encoderOf } from '../testing/record-fixture.ts'
 import { SyncFixture } from '../testing/sync-fixture.ts'
 import { syncStatusOf } from './sync-status.ts'
@@ -144,4 +146,144 @@ test('a registry that has replaced the first one is accepted once, and is then r
   await fixture.sync({ skipsDecodingCheck: true })
   await fixture.commit([encode({ n: 3n })])
   assert.deepEqual(await fixture.column('n'), bigints(1, 4))
+})
+
+test('a turn commits only if there is something new, and reports its progress', async () => {
+  await using fixture = await SyncFixture.start()
+  const reports: number[][] = []
+  const sync = await fixture.topicSync({ endsCaughtUp: false, onProgress: (...report) => reports.push(report) })
+  const turn = async () => {
+    await fixture.cluster.time.run(1_000)
+    const beganMs = fixture.cluster.time.wallMs()
+    const isCaughtUp = await fixture.until(sync.turn(1))
+    const { commits, rows, rejected, lag, caughtUpMs } = sync.progress
+    return [isCaughtUp, caughtUpMs === beganMs, commits, rows, rejected, lag]
+  }
+  assert.deepEqual([await turn(), await turn()], Array(2).fill([true, true, 1, 0, 0, 0]))
+  for (const commits of [2, 3]) {
+    fixture.log.append(['{"n":1}', '{"n":2}', 'text'])
+    assert.deepEqual(await turn(), [true, true, commits, 2 * (commits - 1), commits - 1, 0])
+  }
+  assert.deepEqual(reports, [
+    [0, 0],
+    [3, 18],
+    [3, 18],
+  ])
+  assert.deepEqual(fixture.events(), [
+    'table.committed',
+    'table.committed',
+    'table.evolved',
+    'table.rejected',
+    'table.committed',
+    'table.rejected',
+  ])
+  assert.ok(fixture.logger.lines.every(({ fields }) => fields['table'] === 'orders'))
+})
+
+test('a turn that reads nothing fails, and one that reads a part commits it without catching up', async () => {
+  await using fixture = await SyncFixture.start()
+  for (const n of range(0, 2)) fixture.log.append([{ n }])
+  const sync = await fixture.topicSync({ commitIntervalMs: 1_000 })
+  let fetches = 0
+  fixture.onFetch = () => ++fetches === 1
+  assert.equal(await fixture.until(sync.turn(1)), false)
+  await assert.rejects(fixture.until(sync.turn(1)), /no broker has sent/)
+  const { commits, lag, caughtUpMs } = sync.progress
+  assert.deepEqual([commits, lag, caughtUpMs], [1, 1, 0])
+})
+
+test('a loss is skipped with a commit and a warning, even if no record follows it', async () => {
+  await using fixture = await SyncFixture.start()
+  await fixture.commit(numbered(0, 1))
+  fixture.log.append(numbered(1, 3))
+  fixture.log.start = 3
+  await assert.rejects(fixture.sync(), { failure: 'unusable' })
+  assert.equal(fixture.events().includes('table.skipped'), false)
+  await fixture.sync({ skipsLost: true })
+  assert.deepEqual([fixture.events().at(-1), (await fixture.sync()).commits], ['table.skipped', 0])
+})
+
+test('a truncation during a turn is noticed before its commit', async () => {
+  await using fixture = await SyncFixture.start()
+  await fixture.commit(numbered(0, 2))
+  fixture.onFetch = async () => {
+    fixture.onFetch = () => true
+    Object.assign(fixture.log, { leaderEpoch: 1, epochEnd: 1 })
+    await fixture.client.metadata.refresh()
+  }
+  await assert.rejects(fixture.commit(numbered(2, 3)), { failure: 'unusable', message: /truncated to offset 1/ })
+  assert.equal((await fixture.rows()).length, 2)
+})
+
+test('only a commit without any row advises another format, and a companion is announced', async () => {
+  await using fixture = await SyncFixture.start()
+  await fixture.commit([{ n: 1 }, 'text'], ['text'], [{ l: [1] }], [{ l: [0.5] }])
+  const warnings = fixture.logger.lines.filter(({ level }) => level === 'warn')
+  assert.deepEqual(
+    warnings.map(({ fields, message }) => [fields['event'], message.includes('--format')]),
+    [
+      ['table.rejected', false],
+      ['table.rejected', true],
+      ['table.companion-added', false],
+    ],
+  )
+})
+
+test('maintenance runs after each commit and every five minutes, and its failure stops nothing', async () => {
+  await using fixture = await SyncFixture.start()
+  const { time } = fixture.cluster
+  let onRequest = (): void => {}
+  const store = intercepted(fixture.lake.store, async (call) => {
+    onRequest()
+    return await call()
+  })
+  const sync = await fixture.topicSync({ tables: await fixture.lake.tables({ store }), endsCaughtUp: false })
+  const failuresAfter = async (delayMs: number, meanwhile = () => {}): Promise<number> => {
+    time.stall(delayMs)
+    onRequest = () => {
+      meanwhile()
+      throw new ObjectStoreError('Down', 'unavailable')
+    }
+    await sync.maintain()
+    onRequest = () => {}
+    return sync.progress.maintenanceFailures
+  }
+  assert.equal(await failuresAfter(0), 0)
+  await fixture.until(sync.turn(1))
+  assert.equal(await failuresAfter(0), 1)
+  fixture.log.append([{ n: 1 }])
+  await fixture.until(sync.turn(1))
+  assert.deepEqual([await failuresAfter(0), await failuresAfter(299_999), await failuresAfter(1)], [2, 2, 3])
+  assert.equal(await failuresAfter(300_000, () => fixture.stopping.abort()), 3)
+  assert.equal(fixture.events().filter((event) => event === 'table.maintenance-failed').length, 3)
+})
+
+test('maintenance is logged only if it has merged files', async () => {
+  await using fixture = await SyncFixture.start()
+  await fixture.commit(...range(0, 10).map((n) => [{ n }]))
+  assert.equal(fixture.events().filter((event) => event === 'table.maintained').length, 1)
+  assert.equal(fixture.events().at(-1), 'table.maintained')
+})
+
+test('a turn ends after the block that reaches 500 files', async () => {
+  await using fixture = await SyncFixture.start()
+  for (const day of range(0, 501)) fixture.log.append([Buffer.alloc(0)], { timestampMs: day * DAY_MS })
+  const sync = await fixture.topicSync({ format: 'bytes' })
+  assert.deepEqual([await fixture.until(sync.turn(100_000)), sync.progress.rows], [false, 500])
+})
+
+test('the status of a table that cannot follow its topic has no lag, and says why', async () => {
+  await using fixture = await SyncFixture.start()
+  await fixture.commit(numbered(0, 2))
+  const stored = (await (await fixture.lake.tables()).status('orders'))!
+  const statusOf = async (more: object) => {
+    const { lag, problem } = await fixture.until(syncStatusOf({ ...stored, ...more }, await fixture.options()))
+    return `${lag} ${problem}`
+  }
+  assert.equal(await statusOf({}), '0 null')
+  assert.match(await statusOf({ topicId: 'earlier' }), /^null .*was recreated/)
+  assert.match(await statusOf({ topic: 'typo' }), /^null .*typo/)
+  assert.equal(await statusOf({ topic: 'typo', problem: 'its own' }), 'null its own')
+  fixture.stopping.abort(new Error('Interrupted'))
+  await assert.rejects(statusOf({}), /Interrupted/)
 })

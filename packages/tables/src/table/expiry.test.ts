@@ -108,3 +108,17 @@ test('a table is cleaned four times within the age of its snapshots, or when it 
     )
   }
 })
+
+test('a table without the branch main, or with a reference to a missing snapshot, loses only its old snapshots', () => {
+  const table = { ...tableOf([9, 1], {}), refs: { gone: branch(7) } }
+  assert.deepEqual(expiredIn(table, NOW_MS), { snapshots: [1], refs: [] })
+  assert.equal(isCleaningDue(table, NOW_MS), true)
+})
+
+test('a table that must keep many snapshots is cleaned early only once a quarter of the bound has expired', () => {
+  const isDueWith = (oldCount: number, count: number): boolean => {
+    const ages = range(0, count).map((index) => (index < oldCount ? 9 : 0.5))
+    return isCleaningDue(tableOf(ages, { properties: { [AGE]: `${DAY_MS}`, 'ottla.cleaned-ms': `${NOW_MS}` } }), NOW_MS)
+  }
+  assert.deepEqual([isDueWith(499, 2_500), isDueWith(500, 2_500), isDueWith(500, 2_499)], [false, true, false])
+})
