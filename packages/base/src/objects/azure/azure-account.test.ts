@@ -74,3 +74,23 @@ for (const [environment, expected] of [
     assert.throws(() => azureAccount(NONE, environment), { message: /^(?!.*hidden)/ })
   })
 }
+
+test('a key must be Base64 with the right padding, and an account’s name 3 to 24 letters and digits', () => {
+  const open = (account: string, text = KEY) => azureAccount({ account, endpoint: null }, { AZURE_STORAGE_KEY: text })
+  for (const bytes of ['a', 'ab', 'abc', '\xfb\xff\xfe\xfb\xff'])
+    assert.deepEqual(open('shop', btoa(bytes)).credential, { ...key, key: Buffer.from(bytes, 'latin1') })
+  for (const text of ['YQ', 'YQ=', 'Y==', 'Y=', 'YWI', 'YWI==', '!YWJj', 'YWJj!', 'YQ==YQ=='])
+    assert.throws(() => open('shop', text), /not in Base64/, text)
+  for (const name of ['abc', 'a'.repeat(24)]) assert.equal(open(name).endpoint, `https://${name}.blob.core.windows.net`)
+  for (const name of ['ab', 'a'.repeat(25), 'Shop', 'shop.']) assert.throws(() => open(name), /3 to 24 lowercase/)
+})
+
+test('a connection string with only an endpoint belongs to the account in its host name', () => {
+  const kindFor = (account: string, endpoint: string) =>
+    azureAccount(
+      { account, endpoint: null },
+      connection(`AccountKey=;BlobEndpoint=${endpoint};SharedAccessSignature=a?b`),
+    ).credential
+  assert.deepEqual([kindFor('shop', SHOP), kindFor('other', SHOP)], [{ kind: 'sas', query: 'a?b' }, identity])
+  assert.equal(kindFor('other', 'https://a.shop.blob.example').kind, 'sas')
+})

@@ -1,6 +1,7 @@
 /** The requests that the store sends. tests/chaos/objects/azurite.test.ts shows that the service accepts them. */
 import assert from 'node:assert/strict'
 import { createHmac, hash } from 'node:crypto'
+import { Agent } from 'node:http'
 import { type TestContext, test } from 'node:test'
 import { LOCATION, ScriptedServer, SkippingTimers, useCloudVariables } from '../../testing/cloud-fixture.ts'
 import { Rejection, type ServerReply, type ServerRequest } from '../../testing/faulty-server.ts'
@@ -132,4 +133,42 @@ test('a SAS follows the query, or is the whole query', async () => {
     await authorize({ method: 'GET', url, headers: {} }, new AbortController().signal)
     assert.equal(url.search, expected)
   }
+})
+
+test('Shared Key signs each standard header at its place', async () => {
+  const names =
+    'content-encoding content-language content-length content-md5 content-type date if-modified-since if-match if-none-match if-unmodified-since range'.split(
+      ' ',
+    )
+  const key = Buffer.from('key')
+  const headers: Record<string, string> = Object.fromEntries(names.map((name) => [name, name === 'range' ? '0' : name]))
+  const authorize = azureAuthorization({ endpoint: '', credential: { kind: 'key', account: 'shop', key } }, 1)
+  await authorize({ method: 'PUT', url: new URL('https://shop/a'), headers }, new AbortController().signal)
+  const own = ['x-ms-date', 'x-ms-version'].map((name) => `${name}:${headers[name]}`)
+  const signature = createHmac('sha256', key).update(['PUT', ...names.with(-1, '0'), ...own, '/shop/a'].join('\n'))
+  assert.equal(headers['authorization'], `SharedKey shop:${signature.digest('base64')}`)
+})
+
+test('an account whose kind is hidden passes the probe, and an outage at either question does not', async (t) => {
+  useCloudVariables(t, { AZURE_STORAGE_SAS_TOKEN: 'sig=1' })
+  const closing = t.mock.method(Agent.prototype, 'destroy')
+  for (const [ofAccount, ofRoot, failure] of [
+    [403, 403, undefined],
+    [403, 404, undefined],
+    [403, 500, 'unavailable'],
+    [500, 404, 'unavailable'],
+  ] as const) {
+    const container = new Container()
+    await using server = await ScriptedServer.start((request) => {
+      if (request.url.searchParams.get('restype') === 'account') throw new Rejection(ofAccount, 'Failed')
+      if (request.url.pathname.endsWith('/%2F')) throw new Rejection(ofRoot, ofRoot === 404 ? 'BlobNotFound' : 'Failed')
+      return container.respond(request)
+    })
+    await using store = AzureObjectStore.open(
+      { ...LOCATION, account: null, endpoint: server.endpoint },
+      new SkippingTimers(),
+    )
+    assert.equal(await store.probe().catch((error) => error.failure), failure)
+  }
+  assert.equal(closing.mock.callCount(), 4)
 })

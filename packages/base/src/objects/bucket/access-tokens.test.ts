@@ -49,7 +49,7 @@ test('the error for a missing library names the commands that install it', () =>
   assert.throws(() => loadOptionalPeer(new LazyModule(name), { name, user: 'The store' }), {
     name: 'MissingModuleError',
     message:
-      /^The store needs the package missing-library .*--global missing-library.*npm install missing-library.*npx/s,
+      /^The store needs the package missing-library \([^\n]*'missing-library'[^\n]*\)\. .*--global missing-library.*npm install missing-library.*npx/s,
   })
 })
 

@@ -178,3 +178,43 @@ test('only a client error shows that a request was not applied, and only a lasti
   for (const version of ['', undefined, ['1']])
     assert.throws(() => requiredVersion(version, 'ETag'), { failure: 'denied' })
 })
+
+test('a listing hides the objects of probes, even if they fill a page, and names keys without the store’s prefix', async () => {
+  const pages = {
+    first: { keys: ['p/~probe-1'], next: 'second' },
+    second: { keys: ['p/a', 'p/~probe-2'], next: 'third' },
+  }
+  const asked: unknown[] = []
+  const { store } = storeOf({
+    listPage: async ({ prefix, after, token = 'first' }) => {
+      const { keys, next } = pages[token as keyof typeof pages]
+      asked.push(`${prefix} ${after}`)
+      return { entries: keys.map((key) => ({ key, size: 1, modifiedMs: 2 })), next }
+    },
+  })
+  assert.deepEqual(await store.list('x', { after: 'y' }), [{ key: 'a', size: 1, modifiedMs: 2 }])
+  await store.list('')
+  assert.deepEqual(asked, ['p/x p/y', 'p/x p/y', 'p/ undefined', 'p/ undefined'])
+})
+
+test('a failure that only the service’s code knows is an outage, and each error keeps its cause', async () => {
+  const cause = new Error('Cause')
+  for (const failure of ['conflict', 'past-end', 'unsupported', 'denied'] as const) {
+    const { store } = storeOf({ delete: () => Promise.reject(new RequestError('Failed', failure, { cause })) })
+    await assert.rejects(store.delete(['a']), { failure: failure === 'denied' ? failure : 'unavailable', cause })
+  }
+  await assert.rejects(storeOf({ delete: () => Promise.reject(cause) }).store.delete(['a']), {
+    failure: 'unavailable',
+    cause,
+  })
+})
+
+test('a store has the rewrite interval of its service, and removes uploads below its prefix, if the service keeps any', async () => {
+  const removed: unknown[] = []
+  const removeUploads: BucketApi['removeUploads'] = async (prefix, { beganBeforeMs }) =>
+    void removed.push(`${prefix} ${beganBeforeMs}`)
+  const [plain, store] = [storeOf().store, storeOf({ rewriteIntervalMs: 7, removeUploads }).store]
+  for (const one of [plain, store]) await one.removeUploads({ beganBeforeMs: 1 })
+  await store.removeUploads({ beganBeforeMs: 2, prefix: 'a/' })
+  assert.deepEqual([plain.rewriteIntervalMs, store.rewriteIntervalMs, removed], [undefined, 7, ['p/ 1', 'p/a/ 2']])
+})

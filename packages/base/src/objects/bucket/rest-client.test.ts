@@ -79,3 +79,18 @@ test('a range without a version is rejected and its connection closed, as is an 
   for (const wrong of [{ key: '' }, { size: Number.NaN }, { modifiedMs: Number.NaN }])
     assert.throws(() => checkedEntry({ key: 'a', size: 0, modifiedMs: 0, ...wrong }), { failure: 'unavailable' })
 })
+
+test('disposal closes a connection that is in use', async (t) => {
+  const { client } = await clientOf(t, [{ body: 'a' }])
+  const { socket } = await client.open(GET)
+  client[Symbol.dispose]()
+  assert.ok(socket.destroyed)
+})
+
+test('a throttled request waits longer before each retry', async (t) => {
+  const { timers, client } = await clientOf(t, [{ status: 429 }], {
+    diagnose: () => ({ failure: 'throttled', reason: '' }),
+  })
+  await assert.rejects(client.send(GET), { failure: 'unavailable', message: 'the request failed (status 429)' })
+  assert.ok(timers.nowMs >= 11_000 && timers.nowMs <= 16_500, `${timers.nowMs}`)
+})

@@ -140,3 +140,12 @@ test('a token that the service rejects is replaced, at most once a minute', asyn
   server.failNext(rejection)
   assert.equal(await authorization(), 'Bearer 3')
 })
+
+test('a key file with a BOM that lacks its key is denied by its name', async (t) => {
+  const path = file('keyless.json', '\ufeff{ "type": "service_account", "client_email": "broker@example.test" }')
+  const { store } = await fixture(t, { GOOGLE_APPLICATION_CREDENTIALS: path })
+  await assert.rejects(store.list(''), {
+    failure: 'denied',
+    message: /keyless\.json" in GOOGLE_APPLICATION_CREDENTIALS is invalid: .*private_key/,
+  })
+})

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { Agent } from 'node:http'
 import { describe, type TestContext, test } from 'node:test'
 import { selfSigned } from '../../testing/certificates.ts'
 import { LOCATION, ScriptedServer, SkippingTimers, useCloudVariables } from '../../testing/cloud-fixture.ts'
@@ -213,4 +214,10 @@ for (const [status, text, failure] of [
 
 test('an error page that repeats the URL of an upload session is not quoted', () => {
   assert.equal(diagnose({ status: 502, headers: {}, text: 'Cannot forward /o?upload_id=hidden' }).reason, '')
+})
+
+test('disposal closes the store’s connections', async (t) => {
+  const closing = t.mock.method(Agent.prototype, 'destroy')
+  await (await unprobedFixture(t)).store[Symbol.asyncDispose]()
+  assert.equal(closing.mock.callCount(), 1)
 })

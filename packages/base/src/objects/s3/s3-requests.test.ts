@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict'
+import { hash } from 'node:crypto'
+import type { TestContext } from 'node:test'
+import { test } from 'node:test'
+import * as library from '@aws-sdk/client-s3'
+import { ScriptedServer } from '../../testing/cloud-fixture.ts'
+import type { ServerReply, ServerRequest } from '../../testing/faulty-server.ts'
+import { locationOf, useKeys } from '../../testing/s3-fixture.ts'
+import type { S3Server } from '../../testing/s3-server.ts'
+import type { SentPart, UploadRequest } from '../bucket/bucket-api.ts'
+import { makeClient } from './s3-client.ts'
+import { S3ObjectStore } from './s3-store.ts'
+import { putMultipart } from './s3-upload.ts'
+
+useKeys()
+
+async function locationFor(t: TestContext, respond: (request: ServerRequest) => ServerReply) {
+  const server = await ScriptedServer.start(respond)
+  t.after(() => server[Symbol.asyncDispose]())
+  return locationOf(server as unknown as S3Server)
+}
+
+async function storeOf(t: TestContext, respond: (request: ServerRequest) => ServerReply): Promise<S3ObjectStore> {
+  const store = await S3ObjectStore.open(await locationFor(t, respond))
+  t.after(() => store[Symbol.asyncDispose]())
+  return store
+}
+
+test('old uploads are removed on every page of their listing, but none of unknown or equal age', async (t) => {
+  const uploadOf = (id: string, ms: number | null) =>
+    `<Upload><Key>k</Key><UploadId>${id}</UploadId>${ms === null ? '' : `<Initiated>${new Date(ms).toISOString()}</Initiated>`}</Upload>`
+  const more =
+    '<IsTruncated>true</IsTruncated><NextKeyMarker>k</NextKeyMarker><NextUploadIdMarker>b</NextUploadIdMarker>'
+  const pages = [uploadOf('a', 0) + uploadOf('b', 1_000) + more, uploadOf('c', null) + uploadOf('d', 999)]
+  const seen: string[] = []
+  const store = await storeOf(t, ({ method, url: { searchParams: query } }) => {
+    seen.push(query.get('uploadId') ?? `after ${query.get('key-marker')} ${query.get('upload-id-marker')}`)
+    if (method === 'DELETE') return { status: 404, body: '<Error><Code>NoSuchUpload</Code></Error>' }
+    return { body: `<ListMultipartUploadsResult>${pages.shift()}</ListMultipartUploadsResult>` }
+  })
+  await store.removeUploads({ beganBeforeMs: 1_000 })
+  assert.deepEqual(seen, ['after null null', 'a', 'after k b', 'd'])
+})
+
+test('a listing continues after an empty page only if that is truncated', async (t) => {
+  const tokens: unknown[] = []
+  const store = await storeOf(t, ({ url }) => {
+    const isFirst = tokens.push(url.searchParams.get('continuation-token')) === 1
+    return {
+      body: `<ListBucketResult><IsTruncated>${isFirst}</IsTruncated><NextContinuationToken>n</NextContinuationToken></ListBucketResult>`,
+    }
+  })
+  assert.deepEqual([await store.list(''), tokens], [[], [null, 'n']])
+})
+
+test('a part is signed with its hash and says whether it was retried, and only a failed completion may have stored the object', async (t) => {
+  const failing = new Set(['2', 'completion'])
+  const location = await locationFor(t, ({ method, url: { searchParams: query }, headers, body }) => {
+    if (query.has('uploads'))
+      return { body: '<InitiateMultipartUploadResult><UploadId>u</UploadId></InitiateMultipartUploadResult>' }
+    if (failing.delete(query.get('partNumber') ?? 'completion')) return { status: 500 }
+    if (method === 'POST')
+      return { body: '<CompleteMultipartUploadResult><ETag>"v"</ETag></CompleteMultipartUploadResult>' }
+    return headers['x-amz-content-sha256'] === hash('sha256', body) ? { headers: { etag: '"p"' } } : { status: 400 }
+  })
+  const client = makeClient(library, location)
+  t.after(() => client.destroy())
+  const { signal } = new AbortController()
+  const parts: SentPart[] = []
+  let unknownCount = 0
+  const upload: UploadRequest = {
+    key: 'k',
+    id: 'id',
+    size: 2,
+    condition: {},
+    signal,
+    onUnknownOutcome: () => unknownCount++,
+    async sendParts(send) {
+      const sent = await Array.fromAsync([0, 1], (index) =>
+        send({ index, position: index, content: Buffer.of(index), signal }),
+      )
+      parts.push(...sent)
+      return sent
+    },
+  }
+  assert.equal(await putMultipart({ library, client, location }, upload), '"v"')
+  assert.deepEqual([parts.map(({ wasRetried }) => wasRetried), unknownCount], [[false, true], 1])
+})
