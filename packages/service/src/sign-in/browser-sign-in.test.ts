@@ -738,3 +738,75 @@ test('a small session replaces a large one, and signing out without a session lo
   await world.signIn()
   assert.match(world.cookie, /^[^;]+session-0=[^;]+$/)
 })
+
+test('the Back button takes a signed-in browser to its page, and an unknown callback to an error', async () => {
+  const world = new World()
+  const callback = await world.begin('/topics/a')
+  await world.send(callback)
+  assert.equal((await world.send(callback)).headers!['location'], `${SETTINGS.url}/topics/a`)
+  assert.equal((await world.send('GET /oidc/callback?code=a&state=b')).status, 400)
+  assert.deepEqual([await world.statusOfApi(), world.clientCredentials.length], [200, 1])
+})
+
+test('the cookies of a choice have the names that the consoles of other brokers read, and last as long as it matters', async () => {
+  const world = new World()
+  const setBy = async (line: string) =>
+    `${(await world.send(line)).cookies}`.match(/(?<=ottla-\w{6}-)[^;]+; Max-Age=\d+/g)
+  assert.deepEqual(await setBy('GET /oidc/password'), ['password=1; Max-Age=600'])
+  assert.deepEqual(await setBy('POST /oidc/sign-out'), [`signed-out=1; Max-Age=${30 * 86_400}`])
+})
+
+test('a small session clears the cookies of a large one, but neither its own nor those that a tab is still storing', async () => {
+  const world = new World()
+  const large = signer.token({ groups: groupsOf(200) })
+  const clearedBy = ({ cookies = [] }: HttpResponse) => cookies.filter((one) => /session-[^=]*=;/.test(one)).length
+  await world.signIn()
+  world.accessToken = large
+  const rest = restIn((await world.send(await world.begin())).body)
+  Object.assign(world, { accessToken: 'small', user: 'bob' })
+  assert.equal(clearedBy(await world.send(await world.begin())), 0)
+  const store = (index: number) => world.send('POST /oidc/session', { json: { rest, index } })
+  for (let index = 1; index <= rest.length; index++) await store(index)
+  assert.deepEqual([clearedBy(await store(1)), await world.statusOfApi()], [0, 200])
+})
+
+test('further cookies must be a list of plain values, even in a browser that is signed in', async () => {
+  const world = new World()
+  await world.signIn()
+  const statusOf = async (rest: unknown, index: unknown = 1) =>
+    (await world.send('POST /oidc/session', { json: { rest, index } })).status
+  assert.equal(await statusOf(['a.B-_1']), 204)
+  for (const rest of ['a', [1], ['a', 'b; Path=/'], ['; a'], ['']]) assert.equal(await statusOf(rest), 400)
+  for (const index of ['1', 0, 2]) assert.equal(await statusOf(['a'], index), 400)
+})
+
+test('warnings resume after a minute of monotonic time, also those of signing out', async () => {
+  const world = new World()
+  const console = world.console()
+  world.isProviderDown = true
+  const warningsAfter = async (count: number): Promise<unknown[]> => {
+    world.logger.lines.length = 0
+    for (let i = 0; i < count; i++) await world.send('POST /oidc/sign-out', { console })
+    return world.logger.lines.map(({ fields }) => fields['event'])
+  }
+  assert.deepEqual(
+    await warningsAfter(WARNINGS_PER_MINUTE_MAX),
+    Array(WARNINGS_PER_MINUTE_MAX).fill('service.sign-out-incomplete'),
+  )
+  world.time.advance(MINUTE_MS - 1)
+  world.time.jumpWall(MINUTE_MS)
+  assert.deepEqual(await warningsAfter(2), ['service.sign-in-failures-omitted'])
+  world.time.advance(1)
+  assert.deepEqual(await warningsAfter(1), ['service.sign-out-incomplete'])
+})
+
+test('a path of 500 characters is kept, a longer one loses its query, and the routes of the sign-in are no target', async () => {
+  const path = (length: number) => '/a?'.padEnd(length, 'b')
+  const pages = await Array.fromAsync([path(500), path(501), '/oidc/sign-out', '/a/oidc/'], (next) =>
+    new World().signIn(next),
+  )
+  assert.deepEqual(
+    pages,
+    [path(500), '/a', '/', '/a/oidc/'].map((page) => SETTINGS.url + page),
+  )
+})

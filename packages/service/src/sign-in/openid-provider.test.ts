@@ -150,3 +150,36 @@ test('only an expired code or sign-in page is worth another attempt, and a serve
   assert.match(failures[2].message, /: invalid_client\. .*client_secret_post$/)
   assert.match(failures[3].message, /: x{200}$/)
 })
+
+test('max_age is checked only if it is a whole number', async () => {
+  const outcomes = ['60', '-60', '60s', ''].map((max_age) =>
+    providerWith({ options: { parameters: new URLSearchParams({ max_age }) } })
+      .complete()
+      .then(
+        () => 'accepted',
+        ({ status }) => status,
+      ),
+  )
+  assert.deepEqual(await Promise.all(outcomes), [400, 'accepted', 'accepted', 'accepted'])
+})
+
+test('the addresses for signing in and out have the parameters of the protocol', async () => {
+  const { provider } = providerWith({ metadata: { end_session_endpoint: `${ISSUER}/out?own=1` } })
+  const queryOf = (url: string | null) => Object.fromEntries(new URL(url!).searchParams)
+  assert.deepEqual(queryOf(await provider.signInUrl(CHALLENGE, { asksAgain: false })), {
+    client_id: 'console',
+    response_type: 'code',
+    redirect_uri: 'https://kafka.example.com/oidc/callback',
+    scope: 'openid',
+    state: 'state',
+    nonce: 'nonce',
+    code_challenge: 'challenge',
+    code_challenge_method: 'S256',
+  })
+  assert.deepEqual(queryOf(await provider.signOutUrl({ idToken: null, returnUrl: 'back' })), {
+    own: '1',
+    client_id: 'console',
+    post_logout_redirect_uri: 'back',
+    logout_uri: 'back',
+  })
+})

@@ -47,3 +47,12 @@ test('the policy admits the page’s own script and style, and another try retur
   }
   assert.deepEqual(linksOf(page), [`${URL}oidc/sign-in?next=%2Ftopics`])
 })
+
+test('the page that stores a large session has its parts, its target, and texts for the wait and for a failure', () => {
+  for (const language of ['en', 'zh']) {
+    const { contentType, body } = pagesIn(language).signingIn(['a', 'b'], 'topics')
+    assert.equal(contentType, 'text/html; charset=utf-8')
+    assert.ok(`${body}`.includes(`<main data-parts="a b" data-next="${URL}topics" data-failed="`))
+    assert.match(`${body}`, /<meta charset="utf-8">.*data-failed="[^"]+".*<\/a><\/main>/)
+  }
+})
