@@ -9,7 +9,11 @@ for (const [rules, principal, expected] of [
   ['DEFAULT', 'kafka/host@HOME', 'kafka'],
   ['DEFAULT', 'ann', 'ann'],
   ['DEFAULT', 'ann@AWAY', /no rule/],
-  ['DEFAULT', 'ann@home', /no rule/],
+  ['DEFAULT', 'ann@home', /no rule .* applies to ann@home$/],
+  ['RULE:[01:$1-x]', 'ann@HOME', 'ann-x'],
+  ['RULE:[1:$10]', 'ann@HOME', /refers to nothing/],
+  ['RULE:[1:$1](nn)', 'ann@HOME', /no rule/],
+  ['RULE:[1:$1](an)', 'ann@HOME', /no rule/],
   ['DEFAULT', 'a/b/c@HOME', /more than two components/],
   ['DEFAULT', 'ann\\@away@HOME', /malformed/],
   ['', 'ann@HOME', /no rule/],
@@ -41,7 +45,15 @@ test('a broker without a default realm names that as the cause of a rejection', 
   assert.throws(() => new KerberosRules('DEFAULT').userOf('ann@HOME', ''), /krb5\.conf has no default_realm/)
 })
 
-for (const rules of ['default', 'DEFAULT/L', 'RULE:[:$1]', 'RULE:[1:$1]/l', 'RULE:[1:$1](a(b))', 'RULE:[1:$1]([a)']) {
+for (const rules of [
+  'default',
+  'xRULE:[1:$1]',
+  'DEFAULT/L',
+  'RULE:[:$1]',
+  'RULE:[1:$1]/l',
+  'RULE:[1:$1](a(b))',
+  'RULE:[1:$1]([a)',
+]) {
   test(`"${rules}" is invalid, and is not stored as a dynamic setting`, () => {
     assert.notEqual(kerberosRulesProblem(rules), null)
     const change = { name: KERBEROS_RULES, value: rules, cluster: false }

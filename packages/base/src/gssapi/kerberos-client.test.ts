@@ -38,7 +38,13 @@ function clientOf() {
     }
     return client.authenticate(login, { host, send, isRejection: (error) => error instanceof Rejection })
   }
-  return { time, kerberos, authenticate, fetches: () => kerberos.calls.filter((name) => name === 'fetchTicket').length }
+  return {
+    time,
+    kerberos,
+    client,
+    authenticate,
+    fetches: () => kerberos.calls.filter((name) => name === 'fetchTicket').length,
+  }
 }
 
 test('concurrent authentications share a ticket, but only with the same credentials, service and host', async () => {
@@ -110,4 +116,11 @@ test('a broker that requires a security layer is rejected', async () => {
     offers.map((bytes) => allowsNoSecurityLayer(Uint8Array.from(bytes))),
     [true, true, false, false],
   )
+})
+
+test('disposal closes the library', () => {
+  const { kerberos, client } = clientOf()
+  const { openCount } = kerberos
+  client[Symbol.dispose]()
+  assert.equal(kerberos.openCount, openCount - 1)
 })

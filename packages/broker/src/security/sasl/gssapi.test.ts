@@ -79,3 +79,23 @@ test('a keytab without the broker’s key fails the start, and closes the librar
   await assert.rejects(gssapi(kerberos.open(), { key: KEY, rulesText: () => 'DEFAULT' }), GssapiError)
   assert.equal(kerberos.openCount, 0)
 })
+
+test('a mechanism follows a change of the rules, reports the limit of its library, and closes it', async () => {
+  const { kerberos, first, choiceOf } = await start()
+  const limit = { name: 'calls', used: 1, max: 2 }
+  const { openCount } = kerberos
+  let rules = ''
+  kerberos.isMutual = false
+  const mechanism = await gssapi({ ...kerberos.open(), limit }, { key: KEY, rulesText: () => rules })
+  const userWith = async (text: string) => {
+    rules = text
+    const exchange = mechanism.begin()
+    await exchange.next(first)
+    return (await exchange.next(await choiceOf(noSecurityLayer()))).user
+  }
+  assert.deepEqual([await userWith('DEFAULT'), await userWith('RULE:[1:$1]/U')], ['ann', 'ANN'])
+  await assert.rejects(userWith('RULE:[2:$1]'), { user: ANN, message: /GSSAPI: no rule/ })
+  assert.deepEqual([mechanism.name, mechanism.limit!()], ['GSSAPI', limit])
+  mechanism[Symbol.dispose]()
+  assert.equal(kerberos.openCount, openCount)
+})
