@@ -1,7 +1,13 @@
 /** Each row changes one setting, so that no other one can cause its outcome. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { changedAccessSetting, listenerChangeProblem, prefixedKey } from './dynamic-listeners.ts'
+import { brokenRules } from './constraints.ts'
+import {
+  changedAccessSetting,
+  listenerChangeProblem,
+  prefixedKey,
+  storedListenerProblems,
+} from './dynamic-listeners.ts'
 import { loadConfig } from './load.ts'
 
 type Settings = Record<string, string>
@@ -120,4 +126,60 @@ test('a setting of an open listener can be repeated but not deleted, and one of 
   assert.equal(problemOf(name, { [name]: 'requested' }), null)
   assert.match(problemOf(name, {})!, EXISTING)
   assert.equal(problemOf('listener.name.gone.ssl.client.auth', {}), null)
+})
+
+test('a new TLS listener is refused if the file names a Java class that it would ignore', () => {
+  const plain = { listeners: 'IN://127.0.0.1:9092', 'ssl.client.auth': 'required' }
+  for (const name of ['ssl.engine.factory.class', 'ssl.trustmanager.algorithm']) {
+    const [problem] = storedListenerProblems(configWith({ listeners: LISTENERS }, { ...plain, [name]: 'Custom' }))
+    assert.ok(problem!.includes(`${name}=Custom`))
+  }
+  assert.deepEqual(storedListenerProblems(configWith({ listeners: LISTENERS }, plain)), [])
+})
+
+test('stored settings are blamed only for the rules that they break, and only while they apply', () => {
+  const stored = { [`${OUT}max.connections`]: '5' }
+  const broken = configWith({}).withDefault('audit.topic.name', 'a b')
+  assert.equal(brokenRules(broken).length, 1)
+  assert.deepEqual(storedListenerProblems(broken.withDynamic({ broker: new Map(Object.entries(stored)) })), [])
+  assert.equal(storedListenerProblems(configWith({ listeners: 'nonsense' })).length, 1)
+  assert.deepEqual(
+    storedListenerProblems(configWith({ listeners: 'nonsense' }, { 'dynamic.listeners.enable': 'false' })),
+    [],
+  )
+})
+
+test('a broker without dynamic listeners accepts only the deletion of their settings', () => {
+  const file = { 'dynamic.listeners.enable': 'false' }
+  const problemOf = (stored: Settings) =>
+    listenerChangeProblem({
+      before: configWith({}, file),
+      after: configWith(stored, file),
+      open: [],
+      hasHttps: false,
+      names: ['listeners'],
+    })
+  assert.match(problemOf({ listeners: LISTENERS })!, /Cannot set listeners: .*enable=false/)
+  assert.equal(problemOf({}), null)
+})
+
+test('a new listener without a host must be advertised if another listener is remote', () => {
+  const remote = 'IN://127.0.0.1:9092,OUT://outside:9093'
+  for (const [advertised, added, more, isRefused] of [
+    [remote, 'LATER://:9094', '', true],
+    [remote, 'LATER://:9094', ',later://localhost:9094', false],
+    [remote, 'LATER://127.0.0.1:9094', '', false],
+    [LISTENERS, 'LATER://:9094', '', false],
+  ] as const) {
+    const file = { 'advertised.listeners': advertised }
+    const before = configWith({}, file)
+    const after = configWith({ listeners: `${LISTENERS},${added}`, 'advertised.listeners': advertised + more }, file)
+    const problemWith = (open = before.listeners) =>
+      listenerChangeProblem({ before, after, open, hasHttps: false, names: ['listeners'] })
+    assert.match(
+      problemWith() ?? '',
+      isRefused ? /Cannot add listener LATER: it would advertise localhost, unlike listener OUT/ : /^$/,
+    )
+    assert.equal(problemWith(after.listeners), null)
+  }
 })

@@ -1,7 +1,15 @@
 import assert from 'node:assert/strict'
+import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
-import { selfSigned, testServerTls } from '@ottla/base/testing/certificates.ts'
-import { problemForClients, problemForPeer, problemForServices, validityProblem } from './certificate-changes.ts'
+import { identityFor, issued, selfSigned, testServerTls } from '@ottla/base/testing/certificates.ts'
+import {
+  losesPrincipal,
+  problemForAbsentPeer,
+  problemForClients,
+  problemForPeer,
+  problemForServices,
+  validityProblem,
+} from './certificate-changes.ts'
 
 const withHosts = (hosts: string) => testServerTls(selfSigned('broker', hosts))
 
@@ -37,4 +45,105 @@ test('the trust between brokers that already reject each other can be repaired i
   const after = { ...before, trusted: own.chain + other.chain }
   assert.equal(problemForPeer({ before, after }, { peer, host: 'localhost' }), null)
   assert.match(problemForPeer({ before: after, after: before }, { peer, host: null })!, /lacks the CA of broker 2/)
+})
+
+test('a certificate is valid from its first moment until just before its last', () => {
+  const own = withHosts('DNS:a')
+  const { validFromDate, validToDate } = new X509Certificate(own.identity!.chain)
+  const times = [validFromDate, validToDate].flatMap((date) => [date.getTime() - 1, date.getTime()])
+  assert.deepEqual(
+    times.map((nowMs) => validityProblem(own, nowMs)?.match(/not valid|expired/)?.[0]),
+    ['not valid', undefined, undefined, 'expired'],
+  )
+})
+
+test('a subject may change its case, and otherwise needs ssl.allow.dn.changes', () => {
+  const problemOf = (name: string, allowed = '') =>
+    problemForClients(
+      { before: testServerTls(selfSigned('broker')), after: testServerTls(selfSigned(name)) },
+      { nowMs: Date.now() + 1_000, isAllowed: (setting) => setting === allowed },
+    )
+  assert.deepEqual([problemOf('BROKER'), problemOf('other', 'ssl.allow.dn.changes')], [null, null])
+  assert.match(problemOf('other')!, /from "CN=broker,O=Tests" to "CN=other,O=Tests"/)
+})
+
+test('a certificate without host names can be renewed', () => {
+  const ca = selfSigned('ca')
+  const change = {
+    before: testServerTls(identityFor('serverAuth', ca)),
+    after: testServerTls(identityFor('serverAuth', ca)),
+  }
+  assert.equal(problemForClients(change, { nowMs: Date.now(), isAllowed: () => false }), null)
+})
+
+test('a listener that verifies client certificates cannot lose its truststore', () => {
+  const own = selfSigned('own')
+  for (const [clientCertificate, before, after, isRefused] of [
+    ['required', own.chain, null, true],
+    ['none', own.chain, null, false],
+    ['required', null, null, false],
+    ['required', own.chain, own.chain, false],
+  ] as const) {
+    const trusting = (trusted: string | null) => testServerTls(own, { trusted, clientCertificate })
+    const change = { before: trusting(before), after: trusting(after) }
+    assert.equal(problemForClients(change, { nowMs: Date.now(), isAllowed: () => true }) !== null, isRefused)
+  }
+})
+
+test('a broker that already rejects its own services may change its truststore', () => {
+  const own = testServerTls(selfSigned('own'), { trusted: selfSigned('other').chain, clientCertificate: 'required' })
+  assert.equal(problemForServices({ before: own, after: own }), null)
+})
+
+test('a certificate stays valid for the name or address that peers verify', () => {
+  const after = withHosts('DNS:other')
+  for (const [kind, host] of [
+    ['DNS', 'a'],
+    ['DNS', 'a10.0.0.1'],
+    ['DNS', '10.0.0.1.example.com'],
+    ['IP', '10.20.30.40'],
+    ['IP', '::1'],
+  ] as const) {
+    const before = withHosts(`${kind}:${host}`)
+    const peer = { id: 2, chain: before.identity!.chain, trusted: before.identity!.chain + after.identity!.chain }
+    const trusting = { before: { ...before, trusted: peer.trusted }, after: { ...after, trusted: peer.trusted } }
+    assert.match(problemForPeer(trusting, { peer, host })!, /is not valid for/, host)
+    assert.equal(problemForPeer(trusting, { peer, host: null }), null)
+  }
+})
+
+test('a peer that does not respond is assumed to trust only the current CA, and to have a certificate of any', () => {
+  const [old, next, impostor] = [selfSigned('old'), selfSigned('next'), selfSigned('old')]
+  const leafOf = (issuer: typeof old) => {
+    const { key, chain } = issued('broker', { issuer })
+    return { key, chain: chain.slice(0, -issuer.chain.length) }
+  }
+  const tlsOf = (own: typeof old, ...cas: (typeof old)[]) =>
+    testServerTls(own, { trusted: cas.length === 0 ? null : cas.map(({ chain }) => chain).join('') })
+  const [own, pinned] = [leafOf(old), leafOf(next)]
+  for (const [before, after, expected] of [
+    [tlsOf(own, old), tlsOf(leafOf(old), old, next), /^null$/],
+    [tlsOf(own, old, next), tlsOf(leafOf(next), old, next), /may not trust the new certificate/],
+    [tlsOf(issued('broker', { issuer: old }), old, next), tlsOf(leafOf(next), old, next), /may not trust/],
+    [tlsOf(own, old, impostor), tlsOf(leafOf(impostor), old, impostor), /may not trust/],
+    [tlsOf(pinned, pinned, old), tlsOf(own, pinned, old), /may not trust/],
+    [tlsOf(own, old, next), tlsOf(own, old), /a CA that the truststore lacks/],
+    [tlsOf(own, old), tlsOf(own), /a CA that the truststore lacks/],
+    [tlsOf(own, next), tlsOf(leafOf(old), next), /^null$/],
+    [tlsOf(own, old), tlsOf(identityFor('serverAuth', old), old), /is not valid for 127.0.0.1/],
+  ] as const)
+    assert.match(`${problemForAbsentPeer({ before, after }, { id: 2, host: '127.0.0.1' })}`, expected)
+})
+
+test('a principal is lost only if client certificates are verified, and the old certificate had one', () => {
+  const principalOf = (raw: Buffer) => (new X509Certificate(raw).subject.endsWith('=known') ? 'User:known' : null)
+  for (const [from, to, clientCertificate, isLost] of [
+    ['known', 'new', 'required', true],
+    ['known', 'new', 'none', false],
+    ['known', 'known', 'required', false],
+    ['old', 'new', 'required', false],
+  ] as const) {
+    const tlsOf = (name: string) => testServerTls(selfSigned(name), { clientCertificate })
+    assert.equal(losesPrincipal({ before: tlsOf(from), after: tlsOf(to) }, principalOf), isLost)
+  }
 })
