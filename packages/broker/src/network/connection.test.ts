@@ -20,7 +20,7 @@ import { ClientConnection, REQUESTS_IN_FLIGHT_MAX, UNREAD_REPLY_BYTES_MAX } from
 import { FramePool } from './frame-pool.ts'
 import { SendScheduler } from './send-scheduler.ts'
 import { TURN_MS_MAX, TurnBudget } from './turn-budget.ts'
-import { UnsentResponses } from './unsent-responses.ts'
+import { LARGE_RESPONSE_BYTES_MIN, UnsentResponses } from './unsent-responses.ts'
 
 type Reply = ResponseInputOf<typeof Fetch>
 
@@ -66,6 +66,7 @@ class Fixture {
   connection!: ClientConnection
   identity!: ClientIdentity
   closed = 0
+  reservesMemory = true
 
   static async open(): Promise<Fixture> {
     const fixture = new Fixture()
@@ -114,7 +115,7 @@ class Fixture {
   #called(context: RequestContext): Handled<Reply> {
     const call: Call = { reply: deferred(), context, released: 0 }
     this.calls.push(call)
-    context.releaseAfterSend(() => void call.released++)
+    if (this.reservesMemory) context.releaseAfterSend(() => void call.released++)
     return this.handle(call)
   }
 
@@ -614,4 +615,62 @@ test('a throttled connection completes a partially received request and releases
   assert.deepEqual(fixture.arrived(), [])
   await fixture.time.run(1)
   assert.deepEqual(fixture.arrived(), [3])
+})
+
+test('a connection waits among those that move records only if it is a client’s, and has last produced or fetched', async (t) => {
+  for (const [last, isOfBroker, lane] of [
+    [REQUESTS.produce, false, 'data'],
+    [REQUESTS.consumerFetch, false, 'data'],
+    [REQUESTS.consumerFetch, true, 'control'],
+    [METADATA, false, 'control'],
+  ] as const) {
+    const fixture = await Fixture.open()
+    Object.defineProperty(fixture.connection, 'isOfBroker', { value: isOfBroker })
+    const rest = t.mock.method(fixture.turn, 'rest')
+    fixture.handle = () => {
+      fixture.time.stall(TURN_MS_MAX)
+      return EMPTY_REPLY
+    }
+    await fixture.write(last, last)
+    assert.equal(rest.mock.calls[0]!.arguments[1], lane)
+  }
+})
+
+test('while unsent responses fill their pool, a client’s request for a large one waits, and a broker’s does not', async () => {
+  for (const [kind, whileFull, afterwards] of [
+    ['client', 0, 1],
+    ['broker', 1, 1],
+    ['closed', 0, 0],
+  ] as const) {
+    const fixture = await Fixture.open()
+    Object.defineProperty(fixture.connection, 'isOfBroker', { value: kind === 'broker' })
+    const release = fixture.unsent.add(Metadata.key, fixture.unsent.bytesMax)
+    await fixture.write(METADATA)
+    assert.equal(fixture.calls.length, whileFull)
+    if (kind === 'closed') fixture.connection.destroy()
+    await fixture.time.settle()
+    release()
+    assert.equal(fixture.time.pendingTurn, kind === 'client')
+    await fixture.time.settle()
+    assert.equal(fixture.calls.length, afterwards)
+  }
+})
+
+test('a response is counted until it is sent if it is large, unless it has reserved its memory', async (t) => {
+  for (const [bytes, isReserved, isCounted] of [
+    [LARGE_RESPONSE_BYTES_MIN, false, true],
+    [LARGE_RESPONSE_BYTES_MIN, true, false],
+    [100, false, false],
+  ] as const) {
+    const fixture = await Fixture.open()
+    const add = t.mock.method(fixture.unsent, 'add')
+    fixture.reservesMemory = isReserved
+    fixture.handle = () => replyOf(bytes)
+    await fixture.send(1)
+    assert.deepEqual(
+      add.mock.calls.map((call) => call.arguments[0]),
+      isCounted ? [Fetch.key] : [],
+    )
+    assert.deepEqual([fixture.arrived(), fixture.unsent.bytes], [[1], 0])
+  }
 })

@@ -258,3 +258,19 @@ test('incomplete requests from unauthenticated clients do not delay authenticate
   served.write(bytes.subarray(10))
   assert.equal((await served.receive(Metadata, 4))?.brokers.length, 1)
 })
+
+test('the end of a TLS handshake restarts the authentication timeout, but does not begin it', () => {
+  const time = new FakeTime()
+  const authenticator = new SaslAuthenticator({ clock: time } as unknown as ConstructorParameters<
+    typeof SaslAuthenticator
+  >[0])
+  authenticator.restartTimeout()
+  assert.equal(authenticator.isTimedOut(2 * AUTH_MS_MAX), false)
+  authenticator.begin()
+  time.advance(100)
+  authenticator.restartTimeout()
+  assert.deepEqual(
+    [100, 101].map((ms) => authenticator.isTimedOut(AUTH_MS_MAX + ms)),
+    [false, true],
+  )
+})

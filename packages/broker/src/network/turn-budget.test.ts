@@ -91,3 +91,34 @@ test('turns are short only while urgent work needs them', () => {
   time.turn()
   assert.equal(served.length, TURN_MS_MAX)
 })
+
+test('control requests alone get the whole iteration, but none starts once producers have used it up', () => {
+  const alone = scene(1)
+  for (const id of ids(100)) alone.read(id, 'control')
+  alone.time.turn()
+  assert.deepEqual([alone.served.length, alone.budget.waiting], [TURN_MS_MAX + 1, 100 - TURN_MS_MAX - 1])
+  alone.time.turn()
+  assert.equal(alone.served.length, 2 * TURN_MS_MAX + 1)
+})
+
+test('a resumed connection must stop at the end of its queue’s share', () => {
+  const { time, budget, read } = scene(TURN_MS_MAX)
+  for (const id of ids(3)) read(id)
+  time.turn()
+  const overs: boolean[] = []
+  budget.rest(
+    () => overs.push(...[-1, 0].map((ms) => budget.isOver(time.monotonicMs() + TURN_MS_MAX / 2 + ms))),
+    'control',
+  )
+  time.turn()
+  assert.deepEqual(overs, [false, true])
+})
+
+test('without urgent work, a turn has the whole budget', () => {
+  const time = new FakeTime()
+  const budget = new TurnBudget({ clock: time, timers: time })
+  assert.deepEqual(
+    [0, TURN_MS_MAX - 1, TURN_MS_MAX].map((ms) => budget.isOver(ms)),
+    [false, false, true],
+  )
+})

@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { OffsetSet } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { DueIndex } from './due-index.ts'
 import { InFlightRecords } from './in-flight-records.ts'
+import type { SharePartition } from './share-partition.ts'
+import { SharePartitions, type SharePartitionsOptions } from './share-partitions.ts'
 
 test('while a broker has too many runs of finished records, only the share partitions with many stop reading', () => {
   const finishedRuns = { isReached: true }
@@ -30,4 +33,17 @@ test('while a broker has too many ranges of delayed records, an index merges its
   const isCovered = ({ first, dueMs }: (typeof found)[number]) =>
     index.ranges.some((range) => range.first <= first && first <= range.last && range.dueMs <= dueMs)
   assert.ok(found.every(isCovered))
+})
+
+test('a broker’s use of each limit is the sum over its share partitions', (t) => {
+  const partitions = new SharePartitions({ clock: new FakeTime() } as unknown as SharePartitionsOptions)
+  const using = (used: Record<string, number>) =>
+    ({ usedOf: (limit: string) => used[limit] }) as unknown as SharePartition
+  t.mock.method(partitions, 'all', () =>
+    [using({ finishedRuns: 1, delayedRanges: 10 }), using({ finishedRuns: 2, delayedRanges: 20 })].values(),
+  )
+  assert.deepEqual(partitions.limits(), [
+    { name: 'share_finished_runs', used: 3, max: 40_000_000 },
+    { name: 'share_delayed_ranges', used: 30, max: 1_000_000 },
+  ])
 })
