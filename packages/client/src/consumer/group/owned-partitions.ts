@@ -13,9 +13,10 @@ import type { Fetcher } from '../fetcher.ts'
 import type { SeekTarget } from '../group-consumer-options.ts'
 import type { PartitionPosition } from '../partition-position.ts'
 import type { GroupOffset } from './group-offset.ts'
+import type { LostProgress } from './lost-progress.ts'
 import { type GroupPartition, type MemberIdentity, partitionKey } from './membership.ts'
 import { type CommittedOffset, fetchAllOnce, type NewOffset } from './offset-requests.ts'
-import { type LostProgress, OwnedPartition } from './owned-partition.ts'
+import { OwnedPartition } from './owned-partition.ts'
 import type { PartitionsAtStart } from './partitions-at-start.ts'
 
 export interface OwnedPartitionsOptions {

@@ -138,3 +138,56 @@ test('if other code stalls the process while a reader waits, the next request is
   })
   assert.equal(waitedMs, 1_000)
 })
+
+test('a lease has run out only if its time has passed before it was ended', () => {
+  for (const [elapsedMs, hasRunOut] of [
+    [99, false],
+    [100, true],
+  ] as const) {
+    const { time, lease, renew } = leaseOf()
+    assert.equal(lease.hasRunOut, false)
+    renew(100)
+    time.stall(elapsedMs)
+    assert.equal(lease.hasRunOut, hasRunOut)
+    lease.end()
+    time.stall(100)
+    assert.equal(lease.hasRunOut, hasRunOut)
+    renew(1_000)
+    assert.equal(lease.hasRunOut, false)
+  }
+})
+
+test('a request that other code has stalled for a whole interval is not enough for a waiting reader', async () => {
+  const { time, lease, renew, stall, catchUp } = leaseOf()
+  renew(60_000)
+  stall(INTERVAL_MS)
+  const waitedMs = await catchUp(() => {
+    lease.sending()
+    stall(INTERVAL_MS)
+    time.after(200, () => lease.sending())
+  })
+  assert.equal(waitedMs, INTERVAL_MS + 200)
+})
+
+test('one response is enough for a waiting reader even if the next heartbeat is due, unless its request is too old', async () => {
+  for (const [agoMs, expectedMs] of [
+    [INTERVAL_MS - 1, 200],
+    [INTERVAL_MS, 3_000],
+  ] as const) {
+    const { time, renew, stall, catchUp } = leaseOf()
+    renew(60_000)
+    stall(2 * INTERVAL_MS)
+    const sentMs = time.monotonicMs() - agoMs
+    assert.equal(await catchUp(() => time.after(200, () => renew(60_000, sentMs))), expectedMs)
+  }
+})
+
+test('a renewal that extends a lease sets no new timer, and a lease without a listener has none', (t) => {
+  const { time, renew } = leaseOf()
+  renew(100)
+  const after = t.mock.method(time, 'after')
+  for (const endMs of [100, 200]) renew(endMs)
+  const ports = { clock: time, timers: time }
+  new SessionLease({ ports, activeTime: { stalledMs: 0 } as ActiveTime }).renew(100, { sentMs: 0, intervalMs: 1 })
+  assert.equal(after.mock.callCount(), 0)
+})

@@ -34,6 +34,7 @@ function timeoutOf(...answers: (string | null | Error)[]) {
   }
   const after = async (delayMs: number, response = {}): Promise<number> => {
     await time.run(delayMs)
+    time.jumpWall(AGE_MS_MAX)
     const timeoutMs = timeout.of({ groupSessionTimeoutMs: 0, heartbeatIntervalMs: 5_000, ...response }, listener)
     await time.settle()
     return timeoutMs

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { mayResume } from './owned-partition.ts'
+import { mayResume } from './lost-progress.ts'
 
 for (const [name, committedOffset, row, expected] of [
   ['the offset is unchanged', 3, { offset: 3, topicId: 'a' }, true],

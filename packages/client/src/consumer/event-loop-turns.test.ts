@@ -1,0 +1,113 @@
+/** When a reader yields, to the millisecond. event-loop-share.test.ts tests it in whole consumers. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { EventLoopShare } from './event-loop-share.ts'
+
+/** `events` has the catch-ups of the renewals, if the reader has any. */
+function shareOf({ hasRenewals = true } = {}) {
+  const time = new FakeTime()
+  const state = { isBehind: false, readMs: -1, events: [] as string[] }
+  const renewals = {
+    isBehind: (nowMs: number) => Object.assign(state, { readMs: nowMs }).isBehind,
+    catchUp: async (): Promise<void> => {
+      await time.sleep(5)
+      state.isBehind = false
+      state.events.push('caught up')
+    },
+  }
+  const share = new EventLoopShare({ clock: time, timers: time }, hasRenewals ? renewals : null)
+  /** Blocks the event loop, and returns what happens until the reader may continue. */
+  const afterBlocking = async (forMs: number, meanwhile = (): void => {}): Promise<string[]> => {
+    share.begin()
+    time.stall(forMs)
+    const waiting = share.next()
+    if (waiting === null) return []
+    time.endOfTurn(() => state.events.push('turn'))
+    meanwhile()
+    await time.until(waiting.then(() => state.events.push('continued')))
+    return state.events.slice(0, state.events.indexOf('continued'))
+  }
+  return { time, state, share, afterBlocking }
+}
+
+test('a reader yields after 20 ms, and waits for its renewals after 100 ms, or if they are behind', async () => {
+  for (const [forMs, isBehind, expected] of [
+    [19, false, []],
+    [20, false, ['turn']],
+    [99, false, ['turn']],
+    [100, false, ['turn', 'caught up']],
+    [0, true, ['turn', 'caught up']],
+  ] as const) {
+    const { time, state, afterBlocking } = shareOf()
+    await time.run(1_000)
+    state.isBehind = isBehind
+    assert.deepEqual(await afterBlocking(forMs), expected, `${forMs}`)
+  }
+})
+
+test('after a stall, a reader lets other code block first, five times at most, and then reads the clock for its lease', async () => {
+  for (const [forMs, isBehind, otherMs, expected] of [
+    [494, false, 500, 0],
+    [495, false, 499, 1],
+    [495, false, 500, 6],
+    [0, true, 500, 6],
+  ] as const) {
+    const { time, state, afterBlocking } = shareOf()
+    const sleep = time.sleep.bind(time)
+    let waits = 0
+    time.sleep = (delayMs) => {
+      if (delayMs === 0 && ++waits > 0) time.stall(otherMs)
+      return sleep(delayMs)
+    }
+    await time.run(1_000)
+    state.isBehind = isBehind
+    await afterBlocking(forMs)
+    assert.equal(waits, expected)
+    if (waits > 0) assert.equal(state.readMs, time.monotonicMs())
+  }
+})
+
+test('without renewals, the clock is read for fewer records the faster they are, and for at least every 64th', () => {
+  for (const [recordMs, expected] of [
+    [0, [1, 3, 7, 15, 31, 63, 127, 191]],
+    [4, [1, 3, 7, 12, 17, 22, 27, 32]],
+    [50, [1, 2, 3, 4, 5, 6, 7, 8]],
+  ] as const) {
+    const reads = new Set<number>()
+    let records = 0
+    const clock = { wallMs: () => 0, monotonicMs: () => reads.add(records) && 1_000 + records * recordMs }
+    const share = new EventLoopShare({ clock, timers: new FakeTime() })
+    for (records = 1; records <= 200; records++) void share.next()
+    assert.deepEqual([...reads].slice(1, 9), expected)
+  }
+})
+
+test('concurrent handlers continue one by one in their order, with a turn after each that blocks', async () => {
+  const { time, share } = shareOf({ hasRenewals: false })
+  const events: string[] = []
+  const handle = async (name: string, forMs: number): Promise<void> => {
+    await share.nextInLine()
+    for (let step = 0; step < 5; step++) await Promise.resolve()
+    events.push(name)
+    time.stall(forMs)
+    if (forMs > 0) time.endOfTurn(() => events.push('turn'))
+  }
+  await time.until(Promise.all([handle('a', 0), handle('b', 30), handle('c', 600), handle('d', 0)]))
+  await time.until(handle('e', 0))
+  assert.deepEqual(events, ['a', 'b', 'turn', 'c', 'turn', 'd', 'e'])
+})
+
+test('a handler that asks for a renewal waits for it once, with or without a stall', async () => {
+  for (const isBehind of [false, true]) {
+    const { time, state, share } = shareOf()
+    state.isBehind = isBehind
+    assert.deepEqual(await time.until(share.renew().then(() => [...state.events])), ['caught up'])
+    assert.deepEqual(state.events, ['caught up'])
+  }
+  const { time, state, share } = shareOf({ hasRenewals: false })
+  share.begin()
+  time.stall(20)
+  time.endOfTurn(() => state.events.push('turn'))
+  assert.deepEqual(await time.until(share.renew().then(() => [...state.events])), ['turn'])
+})

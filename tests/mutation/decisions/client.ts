@@ -1,0 +1,6 @@
+/** The decisions about which records a consumer treats as processed. */
+import type { DecidingFile } from '../deciding-files.ts'
+
+export const DECIDING_FILES: readonly DecidingFile[] = [
+  { path: 'packages/client/src/consumer/group/lost-progress.ts', decides: ['acknowledged'], functions: ['mayResume'] },
+]
