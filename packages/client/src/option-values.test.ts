@@ -102,3 +102,21 @@ test('an error that no value has caused is left unchanged', () => {
   for (const error of [new TypeError('other'), new EncodeError('other'), unsupported])
     assert.equal(withFieldName(error, { api: CreateTopics, value: error === unsupported ? BARE : {} }), error)
 })
+
+test('a bigint counts as its number where an option is compared before it is sent', () => {
+  assert.equal(
+    outcomeOf(() => checkGroupTimeouts({ processingTimeoutMs: 5n }, 'classic')),
+    null,
+  )
+})
+
+test('an error names at most three fields with the invalid value, and none within bytes or a cycle', () => {
+  const value = { bytes: Uint8Array.of(7), list: [7, { a: 7 }], b: 7, c: 7, cycle: {} }
+  const messageOf = (invalid: unknown) => {
+    const cause = Object.assign(new EncodeError('Invalid'), { invalid: { type: 'uuid', value: invalid } })
+    return `${withFieldName(new EncodeError('Invalid', { cause }), { api: CreateTopics, value: Object.assign(value, { cycle: value }) })}`
+  }
+  assert.match(messageOf(7), /^RangeError: Invalid list\[0\] or list\[1\]\.a or b in CreateTopics: .*, not 7$/)
+  for (const invalid of [null, true, undefined])
+    assert.match(messageOf(invalid), new RegExp(`^RangeError: Invalid value in CreateTopics: .*, not ${invalid}$`))
+})

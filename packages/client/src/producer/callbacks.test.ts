@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { fakeCluster } from '../testing/fake-broker.ts'
+import { Producer } from './producer.ts'
+
+/** A producer whose broker responds with this error code after 100 ms. */
+async function producerWith(code: number) {
+  const { time, broker, open } = await fakeCluster()
+  broker.on(Produce, async ({ topicData }) => {
+    await time.sleep(100)
+    return {
+      responses: topicData.map((topic) => ({
+        ...topic,
+        partitionResponses: [{ index: 0, errorCode: code, baseOffset: 0 }],
+      })),
+    }
+  })
+  return { time, producer: new Producer(await open()) }
+}
+
+test('a callback gets the outcome of its record once, before a flush resolves, and at once from a closed producer', async () => {
+  for (const [code, expected] of [
+    [0, undefined],
+    [errorCode('INVALID_RECORD'), 'ProtocolError'],
+  ] as const) {
+    const { time, producer } = await producerWith(code)
+    const outcomes: unknown[] = []
+    const send = () => producer.sendWithCallback('t', { key: null, value: 'a' }, (error) => outcomes.push(error?.name))
+    send()
+    await time.until(producer.flush())
+    assert.deepEqual(outcomes, [expected])
+    await time.until(producer.close())
+    send()
+    assert.deepEqual(outcomes, [expected, 'DisposedError'])
+  }
+})
+
+test('a send waits only as long as its options allow', async () => {
+  const { time, producer } = await producerWith(0)
+  await assert.rejects(time.until(producer.send('t', { value: 'a' }, { timeoutMs: 50 })), /may still be stored/)
+  await time.until(producer.close())
+})
