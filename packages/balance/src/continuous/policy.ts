@@ -313,7 +313,9 @@ function usableState({ state, running }: Snapshot, settings: BalancerSettings): 
     settings.excludedTopics.some((name) => (name.endsWith('*') ? topic.startsWith(name.slice(0, -1)) : topic === name))
   const sizes = new Map(state.partitions.map((one) => [keyOf(one), one.bytes]))
   const brokers = state.brokers.map((broker) => {
-    if (settings.excludedBrokers.includes(broker.id)) return { ...broker, freeBytes: NO_CAPACITY }
+    // Brokers with the same `disk` have one capacity in a plan, so an excluded broker must have none, like a cordoned one.
+    const { disk: _, ...alone } = broker
+    if (settings.excludedBrokers.includes(broker.id)) return { ...alone, freeBytes: NO_CAPACITY }
     if (broker.freeBytes === undefined || broker.freeBytes === NO_CAPACITY) return broker
     const sharers = state.brokers.filter(
       (one) => one === broker || (one.disk !== undefined && one.disk === broker.disk),
