@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LogDirectory } from '@ottla/client/admin'
+import { ProtocolError } from '@ottla/protocol'
 import type { BalancedBroker, BalancedPartition, ClusterState } from '../cluster-state.ts'
 import { NO_CAPACITY } from '../snapshot.ts'
 import * as aims from './aims.ts'
@@ -136,3 +137,55 @@ const UNEVEN: readonly (readonly [rule: string, ClusterState, isAfterJoin: boole
 
 for (const [rule, state, isAfterJoin, expected] of UNEVEN)
   test(`bytes: ${rule}`, () => assert.match(`${aims.unevenBytes(state, { isAfterJoin })}`, expected))
+
+test('the ceiling follows the mean of the disks that report a size, and each broker keeps a share of its own disks free', () => {
+  const state = stateOf('1234', [], { 1: { freeBytes: 5 * GB }, 2: { freeBytes: 0 }, 3: { freeBytes: NO_CAPACITY } })
+  const [disk] = disksOf(state, [0.5]) as [LogDirectory]
+  const unsized = [{ totalBytes: 0 }, { usableBytes: -1 }, { error: new ProtocolError('KAFKA_STORAGE_ERROR') }].map(
+    (more) => ({ ...disk, ...more }),
+  )
+  const ceilings = [[], [disk], [...disksOf(state, [1, 0.7]), ...unsized]].map((disks) =>
+    aims.diskCeiling(disks).toFixed(3),
+  )
+  assert.deepEqual(ceilings, ['0.800', '0.800', '0.875'])
+  const { brokers } = aims.belowCeiling(state, [disk, disk, { ...disk, nodeId: 2 }, ...unsized])
+  assert.deepEqual(
+    brokers.map(({ freeBytes }) => freeBytes && Math.round(freeBytes)),
+    [3 * GB, 0, NO_CAPACITY, undefined],
+  )
+})
+
+test('the brokers on a full disk each move their share, and only replicas of that directory that have bytes', () => {
+  const relieved = (state: ClusterState, stored = state) =>
+    textOf(aims.relieve(state, disksOf(stored, [0.95]), 0.8).moves)
+  assert.equal(
+    relieved(stateOf('123', ['1', '1', '1'], { 1: { disk: 'a' }, 2: { disk: 'b' }, 3: { disk: 'a' } })),
+    '0:2',
+  )
+  assert.equal(relieved(stateOf('12', ['1', '1']), stateOf('12', ['2', '1'])), '1:2')
+  assert.equal(relieved(stateOf('12', ['1', ['1', { bytes: 0 }]])), '0:2')
+})
+
+test('a status names the broker that is furthest from the mean, and a move the brokers that it replaces', () => {
+  const state = stateOf('123', [
+    ['1', { bytes: 8 * GB }],
+    ['2', { bytes: 15 * GB }],
+    ['3', { bytes: 7 * GB }],
+  ])
+  assert.match(aims.unevenBytes(state, { isAfterJoin: false })!, /^broker 2 has 150%/)
+  assert.equal(aims.unevenBytes(sized(110 * GB, 90 * GB), { isAfterJoin: false }), null)
+  assert.deepEqual(
+    [aims.unevenTraffic(stateOf('12', [busy('2')])), aims.unevenTraffic(stateOf('', []))],
+    ['broker 2 has 200% of the mean load', null],
+  )
+  assert.equal(aims.heal(stateOf('12', ['19']), [9]).moves[0]!.reason, 'replaces failed broker 9')
+})
+
+test('only a cordoned broker without replicas is left out, and a plan for bytes needs a copy', () => {
+  const cordoned = { freeBytes: NO_CAPACITY }
+  assert.deepEqual(
+    aims.withoutDrained(stateOf('123', ['1'], { 1: cordoned, 2: cordoned })).brokers.map(({ id }) => id),
+    [1, 3],
+  )
+  assert.deepEqual(evenBytes(stateOf('12', ['12', '12'])), [])
+})

@@ -1,0 +1,112 @@
+/** The requests with which a step carries out a scripted decision. */
+import assert from 'node:assert/strict'
+import { mock, test } from 'node:test'
+import { fakeCluster } from '@ottla/client/testing/fake-broker.ts'
+import { errorCode } from '@ottla/protocol'
+import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
+import { ElectLeaders } from '@ottla/protocol/apis/43-elect-leaders.ts'
+import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-partition-reassignments.ts'
+import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'
+import { TrafficMeter } from '../traffic.ts'
+import { Balancer } from './balancer.ts'
+import { MarkedThrottle, type WantedThrottle } from './marked-throttle.ts'
+import { type Decision, Policy } from './policy.ts'
+import { idleStatus } from './status.ts'
+
+const SETTINGS = { isEnabled: true, brokerFailureMs: 1, bytesPerSecond: 1_000, excludedTopics: [], excludedBrokers: [] }
+const REJECTED = 7
+const moveOf = (partition: number, to = [2]) => ({
+  topic: 't',
+  partition,
+  from: [1],
+  to,
+  adding: [2],
+  bytes: 1,
+  reason: '',
+})
+
+/** Takes one step with this decision. The broker rejects whatever concerns the partition REJECTED, and already moves partition 9. */
+async function stepWith(decision: Partial<Decision>, settings = SETTINGS) {
+  const { time, broker, open } = await fakeCluster()
+  const requests: string[] = []
+  const resultOf = (partition: number) => ({
+    errorCode: partition === REJECTED ? errorCode('POLICY_VIOLATION') : 0,
+    errorMessage: null,
+  })
+  broker.on(DescribeLogDirs, () => ({ errorCode: 0, results: [] }))
+  broker.on(ListPartitionReassignments, () => {
+    const partitions = [{ partitionIndex: 9, replicas: [1], addingReplicas: [], removingReplicas: [] }]
+    return { errorCode: 0, errorMessage: null, topics: [{ name: 't', partitions }] }
+  })
+  broker.on(AlterPartitionReassignments, ({ topics, allowReplicationFactorChange }) => {
+    const partitions = topics[0]!.partitions.map(({ partitionIndex, replicas }) => {
+      assert.ok(replicas === null || !allowReplicationFactorChange)
+      requests.push(`${replicas === null ? 'cancel' : 'start'} ${partitionIndex}`)
+      return { partitionIndex, ...resultOf(partitionIndex) }
+    })
+    return { errorCode: 0, errorMessage: null, responses: [{ name: 't', partitions }] }
+  })
+  broker.on(ElectLeaders, ({ topicPartitions }) => {
+    const partitions = topicPartitions?.[0]?.partitions ?? []
+    requests.push(`elect ${partitions}`)
+    const partitionResult = partitions.map((partitionId) => ({ partitionId, ...resultOf(partitionId) }))
+    return { errorCode: 0, replicaElectionResults: [{ topic: 't', partitionResult }] }
+  })
+  const balancer = new Balancer(await open())
+  const throttles: unknown[] = []
+  mock.method(TrafficMeter.prototype, 'read', async () => new Map())
+  mock.method(MarkedThrottle.prototype, 'read', async () => {})
+  mock.method(MarkedThrottle.prototype, 'apply', async ({ copies, rateOf }: WantedThrottle) => {
+    throttles.push(
+      copies.map(({ partition }) => partition),
+      rateOf && [rateOf(2), rateOf(3)],
+    )
+  })
+  mock.method(Policy.prototype, 'bytesInOf', () => 10)
+  mock.method(
+    Policy.prototype,
+    'putBack',
+    (moves: Decision['start']) => void requests.push(...moves.map(({ partition }) => `put back ${partition}`)),
+  )
+  mock.method(Policy.prototype, 'decide', () => ({
+    start: [],
+    cancel: [],
+    elect: [],
+    status: idleStatus('idle', ''),
+    ...decision,
+  }))
+  const step = await time.until(balancer.step(settings, new AbortController().signal)).finally(() => mock.reset())
+  return { requests: requests.join(', '), step, throttles }
+}
+
+for (const [decision, requests, started, state] of [
+  [{}, '', [], 'idle'],
+  [
+    { start: [moveOf(0), moveOf(9)], cancel: [moveOf(1)], elect: [moveOf(2)] },
+    'start 0, put back 9, cancel 1, elect 2',
+    [0],
+    'idle',
+  ],
+  [
+    { start: [moveOf(REJECTED), moveOf(0)], elect: [moveOf(2)] },
+    'start 7, start 0, put back 7, elect 2',
+    [0],
+    'waiting',
+  ],
+  [{ cancel: [moveOf(REJECTED)] }, 'cancel 7', [], 'waiting'],
+  [{ elect: [moveOf(REJECTED)] }, 'elect 7', [], 'waiting'],
+] as const) {
+  test(`a step that ends as ${state} sends and takes back: ${requests || 'nothing'}`, async () => {
+    const outcome = await stepWith(decision)
+    assert.deepEqual(
+      [outcome.requests, outcome.step.started.map(({ partition }) => partition), outcome.step.status.state],
+      [requests, started, state],
+    )
+  })
+}
+
+test('only copies are throttled, at the setting plus their traffic, and a balancer that is off changes no rate', async () => {
+  const status = { ...idleStatus('moving', ''), running: [moveOf(0), moveOf(1, [1])] }
+  assert.deepEqual((await stepWith({ status })).throttles, [[0], [1_020, 1_000]])
+  assert.deepEqual((await stepWith({ status }, { ...SETTINGS, isEnabled: false })).throttles, [[0], null])
+})

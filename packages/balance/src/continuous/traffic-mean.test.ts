@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { TrafficMean } from './traffic-mean.ts'
+
+const sampleOf = (bytes: number) => new Map([['t-0', { bytesIn: bytes, bytesOut: 2 * bytes, requests: 3 * bytes }]])
+
+test('a young mean is the plain one, and an old one weighs a sample by its share of the time constant', () => {
+  const mean = new TrafficMean(400)
+  for (const [bytes, durationMs, expected] of [
+    [80, 100, 80],
+    [999, 0, 80],
+    [40, 300, 50],
+    [10, 100, 40],
+    [7, 800, 7],
+  ] as const) {
+    mean.add(sampleOf(bytes), durationMs)
+    assert.deepEqual(mean.byPartition, sampleOf(expected))
+  }
+  assert.equal(mean.ageMs, 1_300)
+})
+
+test('a partition without traffic decays until it is forgotten, and an instant sample is ignored', () => {
+  const mean = new TrafficMean(200)
+  mean.add(sampleOf(1), 0)
+  assert.equal(mean.byPartition.size, 0)
+  mean.add(sampleOf(1 / 128), 200)
+  mean.add(new Map(), 100)
+  assert.deepEqual(mean.byPartition, sampleOf(1 / 256))
+  mean.add(new Map(), 100)
+  assert.equal(mean.byPartition.size, 0)
+})
