@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { type Connection, MemoryNetwork } from '@ottla/base/network'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { ActiveTime } from '@ottla/base/time'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
@@ -292,4 +293,12 @@ test('a large response on a slow link does not time out while bytes keep arrivin
   assert.ok(!connection.isClosed)
   line.isCut = true
   await settled(it.time, failure, 700)
+})
+
+test('a stall of the process does not use up the time for connecting', async () => {
+  const { time, network, open } = await fixture()
+  network.delay('client', 'broker', () => 10)
+  const opening = open({ activeTime: new ActiveTime({ clock: time, timers: time }), connectTimeoutMs: 5_000 })
+  time.stall(60_000)
+  assert.equal((await time.until(opening)).address, 'broker:9092')
 })

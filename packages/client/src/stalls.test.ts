@@ -354,9 +354,39 @@ test('a heartbeat call waits for one response, even if that takes longer than th
     network.delay('far', 'broker', () => 150)
     const consumer = await open({ ports }).consumer({ ...GROUP, protocol: 'classic', heartbeatIntervalMs: 100 })
     await consumer.ready()
+    await time.sleep(1000)
     const startMs = time.monotonicMs()
     await consumer.heartbeat()
-    assert.ok(time.monotonicMs() - startMs < 1000)
+    const waitedMs = time.monotonicMs() - startMs
+    assert.ok(waitedMs > 0 && waitedMs < 1000, `${waitedMs}`)
+  }))
+
+test('a share consumer that is stopped while a handler blocks the event loop starts no further handler', () =>
+  runApplication(async (application) => {
+    const { process, kafka } = stalling(application)
+    await (await kafka.admin()).createTopics([{ name: 't' }])
+    const consumer = await kafka.shareConsumer({ group: 'g', topics: ['t'] })
+    await (await kafka.producer()).sendBatch('t', Array(3).fill({ value: 'v' }))
+    const stop = new AbortController()
+    const handled: number[] = []
+    const handle = ({ offset }: { offset: number }): void => {
+      handled.push(offset)
+      process.stall(1_000)
+      process.endOfTurn(() => stop.abort())
+    }
+    await consumer.forEach(handle, { signal: stop.signal }).catch(() => {})
+    assert.deepEqual(handled, [0])
+  }))
+
+test('a send that waits for its time limit does not count a stall', () =>
+  runApplication(async (application) => {
+    await fill(application, { count: 0 })
+    const { process, kafka } = stalling(application)
+    const producer = await kafka.producer()
+    const sending = producer.send('t', { value: 'v' }, { timeoutMs: 5_000 })
+    await null
+    process.stall(100_000)
+    assert.equal((await sending).offset, 0)
   }))
 
 test('a long sessionTimeoutMs that the consumer protocol ignores is reported', (t) =>
