@@ -122,3 +122,11 @@ test('a table that must keep many snapshots is cleaned early only once a quarter
   }
   assert.deepEqual([isDueWith(499, 2_500), isDueWith(500, 2_500), isDueWith(500, 2_499)], [false, true, false])
 })
+
+test('the age of the branch main decides how often a table is cleaned', () => {
+  const refs = { main: branch(1, { 'max-snapshot-age-ms': 3_600_000 }) }
+  assert.equal(
+    isCleaningDue(tableOf([0], { refs, properties: { 'ottla.cleaned-ms': `${NOW_MS - 900_000}` } }), NOW_MS),
+    true,
+  )
+})
