@@ -65,3 +65,13 @@ test('an offset map has capacity for at least one key, so that every compaction 
   assert.ok(map.put(key(1), 1))
   assert.equal(map.put(key(2), 2), false)
 })
+
+test('an offset that was put is known to be the latest of its key or not, up to one offset for each slot', () => {
+  const first = 2 ** 40
+  const map = new OffsetMap({ bytesMax: 8 * SLOT_BYTES, loadFactor: 0.4, keysMax: 100 })
+  assert.equal(map.isLatest(0), null)
+  // A space is an offset that is not put. The map has no room for "d".
+  for (const [index, name] of [...'ab acdbcac'].entries()) if (name !== ' ') map.put(Buffer.from(name), first + index)
+  const known = Array.from({ length: 11 }, (_, index) => map.isLatest(first - 1 + index))
+  assert.deepEqual(known, [null, false, false, null, false, false, null, true, false, null, null])
+})

@@ -10,6 +10,10 @@
  *
  * The map stores only hashes, not keys. Two keys with the same 128 bits would be treated as one, but finding such a pair is infeasible.
  * Each map has a random secret, which affects only where in the map a key is stored.
+ *
+ * Unlike Kafka's, the map also notes for each offset whether a later one has replaced it. So a record of the dirty section is hashed and
+ * searched only once, and not again when it is cleaned. Invariant: for every offset that was put, `isLatest` is unknown or agrees with
+ * `get`. That takes one more byte for each slot.
  */
 import { assert, systemRandom } from '@ottla/base'
 import { SECRET_BYTES, SipHash } from './sip-hash.ts'
@@ -19,6 +23,9 @@ export const SLOT_BYTES = SLOT_WORDS * 4
 /** The maximum size of the map. As in Kafka, a larger configured buffer is not fully used. */
 const BYTES_MAX = 0x7fff_ffff
 const TWO_TO_32 = 0x1_0000_0000
+/** What is known of an offset. 0 means that it was not put. */
+const LATEST = 1
+const REPLACED = 2
 
 export interface OffsetMapOptions {
   /** `log.cleaner.dedupe.buffer.size` */
@@ -32,6 +39,9 @@ export interface OffsetMapOptions {
 export class OffsetMap {
   readonly #words: Uint32Array
   readonly #slots: number
+  /** The states of the offsets from `#firstOffset` on. A later offset has no state, and a write to it is ignored. */
+  readonly #states: Uint8Array
+  #firstOffset = 0
   readonly #hash = new SipHash(systemRandom.bytes(SECRET_BYTES))
   /** The maximum number of keys. */
   readonly capacity: number
@@ -45,6 +55,7 @@ export class OffsetMap {
     this.#slots = Math.max(2, Math.min(affordable, needed))
     this.capacity = Math.max(1, Math.min(this.#slots - 1, Math.floor(this.#slots * loadFactor)))
     this.#words = new Uint32Array(this.#slots * SLOT_WORDS)
+    this.#states = new Uint8Array(this.#slots)
   }
 
   get count(): number {
@@ -56,11 +67,13 @@ export class OffsetMap {
     const digest = this.#hash.digest(key)
     const at = this.#find(digest)
     const words = this.#words
-    if (words[at + 4] === 0 && words[at + 5] === 0) {
+    const previous = this.#offsetAt(at)
+    if (previous < 0) {
       if (this.#count === this.capacity) return false
-      this.#count++
+      if (this.#count++ === 0) this.#firstOffset = offset
       for (let word = 0; word < 4; word++) words[at + word] = digest[word]!
-    }
+    } else this.#states[previous - this.#firstOffset] = REPLACED
+    this.#states[offset - this.#firstOffset] = LATEST
     words[at + 4] = Math.floor((offset + 1) / TWO_TO_32)
     words[at + 5] = (offset + 1) >>> 0
     return true
@@ -68,7 +81,17 @@ export class OffsetMap {
 
   /** The latest offset of the key, or −1 if the key is not in the map. */
   get(key: Buffer): number {
-    const at = this.#find(this.#hash.digest(key))
+    return this.#offsetAt(this.#find(this.#hash.digest(key)))
+  }
+
+  /** Whether this is the latest offset of its key. Null if that is unknown, so that the caller has to `get` the key. */
+  isLatest(offset: number): boolean | null {
+    const index = offset - this.#firstOffset
+    const state = index >= 0 && index < this.#states.length ? this.#states[index] : 0
+    return state === 0 ? null : state === LATEST
+  }
+
+  #offsetAt(at: number): number {
     return this.#words[at + 4]! * TWO_TO_32 + this.#words[at + 5]! - 1
   }
 

@@ -139,6 +139,8 @@ export class BatchRetention {
   #isNewest(record: RecordCursor, offset: number): boolean {
     const { map, mappedOffset, stats } = this.#options
     if (offset > mappedOffset) return true
+    const isLatest = map.isLatest(offset)
+    if (isLatest !== null) return isLatest
     const key = record.key()
     if (key === null) {
       stats.recordsWithoutKey++
