@@ -77,7 +77,7 @@ function openThreads({ disk, clock, timers }: ThreadPorts, { isBackground = fals
 /** Opens the object store. Its module is loaded lazily, because most brokers have no object store. */
 async function openObjects(location: string, { logger }: BrokerPorts) {
   const { openBrokerObjects } = await import('@ottla/config/object-store')
-  return openBrokerObjects(location, logger)
+  return openBrokerObjects(location, { logger, variables: process.env })
 }
 
 async function openGssapi() {

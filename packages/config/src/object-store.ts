@@ -16,6 +16,12 @@ interface OpenOptions {
   readonly acceptsDirectories?: boolean
 }
 
+interface BrokerObjectsOptions {
+  readonly logger: Logger
+  /** The process's own environment variables, which the stores and their libraries read. */
+  readonly variables: Readonly<Record<string, string | undefined>>
+}
+
 /** Opens the object store at the given URL. Rejects with ObjectStoreProblem or ConfigError. */
 export async function openConfiguredObjects(text: string, options: OpenOptions = {}): Promise<ObjectStore> {
   const location = parseObjectStore(text)
@@ -28,13 +34,18 @@ export async function openConfiguredObjects(text: string, options: OpenOptions =
 }
 
 /** Like `openConfiguredObjects`, but large files are uploaded to a bucket by a thread with a low priority. */
-export async function openBrokerObjects(text: string, logger: Logger): Promise<ObjectStore> {
+export async function openBrokerObjects(
+  text: string,
+  { logger, variables }: BrokerObjectsOptions,
+): Promise<ObjectStore> {
+  // Variables can name the account or the endpoint, and an application that embeds the broker may change them before the thread starts.
+  const environment = { ...variables }
   const store = await openConfiguredObjects(text)
   // A directory store already copies in the thread pool, and computes no hashes.
   if (parseObjectStore(text).type === 'directory') return store
   const module = new URL('./upload-thread.ts', import.meta.url)
   return new ThreadedUploads(store, {
-    startThread: (handlers) => nodeBackgroundThreads.start(module, { data: text, ...handlers }),
+    startThread: (handlers) => nodeBackgroundThreads.start(module, { data: text, environment, ...handlers }),
     logger,
     timers: systemTimers,
   })

@@ -14,6 +14,8 @@ export interface BackgroundThreadOptions {
   readonly data: unknown
   /** The limit of the thread's heap. A thread that reaches it fails. Node's flag `--max-old-space-size` overrides it. */
   readonly heapBytesMax?: number
+  /** The thread's environment variables. Default: a copy of the process's current ones. */
+  readonly environment?: Readonly<Record<string, string | undefined>>
   readonly onMessage: (message: unknown) => void
   /** Called at most once, if the thread throws or exits unexpectedly. */
   readonly onFailure: (error: Error) => void

@@ -16,12 +16,12 @@ class NodeBackgroundThreads implements BackgroundThreads {
   start(module: URL, options: BackgroundThreadOptions): BackgroundThread {
     // Suppress Node's warnings about experimental features, which do not belong in the broker's log. Deno rejects this flag.
     const execArgv = 'Deno' in globalThis ? [] : ['--disable-warning=ExperimentalWarning']
-    const { data: workerData, heapBytesMax } = options
+    const { data: workerData, heapBytesMax, environment: env } = options
     const resourceLimits =
       heapBytesMax === undefined
         ? {}
         : { maxOldGenerationSizeMb: heapBytesMax / MEBIBYTE, maxYoungGenerationSizeMb: YOUNG_MEBIBYTES_MAX }
-    const worker = new Worker(module, { workerData, execArgv, resourceLimits })
+    const worker = new Worker(module, { workerData, execArgv, resourceLimits, ...(env && { env }) })
     worker.on('message', options.onMessage)
     let hasEnded = false
     const fail = (error: Error): void => {

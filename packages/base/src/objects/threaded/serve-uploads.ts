@@ -3,7 +3,7 @@ import { assert } from '../../assert.ts'
 import { fs } from '../../node-modules.ts'
 import type { BackgroundThreadHost } from '../../threads/background-thread.ts'
 import { errorMessageOf } from '../../thrown.ts'
-import { type ObjectSource, ObjectSourceError, type ObjectStore, ObjectStoreError } from '../object-store.ts'
+import type { ObjectSource, ObjectStore } from '../object-store.ts'
 import type { UploadOutcome, UploadRequest, UploadResponse, UploadStart } from './upload-messages.ts'
 
 /** Performs the host's uploads in the store. If `opening` rejects, the thread fails. */
@@ -37,9 +37,7 @@ async function outcomeOf(
   try {
     return { version: await store.put(upload.key, source, { signal }) }
   } catch (error) {
-    const message = errorMessageOf(error)
-    if (error instanceof ObjectSourceError) return { failure: 'source', message }
-    return { failure: error instanceof ObjectStoreError ? error.failure : 'unavailable', message }
+    return { problem: errorMessageOf(error) }
   } finally {
     hasEnded = true
   }

@@ -142,13 +142,23 @@ test('a file that was renamed or replaced is uploaded through its source', async
   assert.equal(thread.starts, 0)
 })
 
-test("the store's failure keeps its kind, and a truncated file is a failure of the source", async (t) => {
-  const denied = fixture(t, { put: () => Promise.reject(new ObjectStoreError('No access', 'denied')) })
-  await assert.rejects(denied.store.put('a', denied.sourceOf()), { failure: 'denied', message: 'No access' })
-  const { store, inThread, path, sourceOf } = fixture(t)
+test('the event loop repeats an upload that has failed in the thread, and reports its own failure', async (t) => {
+  const put = () => Promise.reject(new ObjectStoreError('Unknown CA', 'unavailable'))
+  const { store, onLoop, logger, sourceOf } = fixture(t, { put })
+  await store.put('a', sourceOf())
+  await assertStored(onLoop, 'a')
+  t.mock.method(onLoop, 'put', () => Promise.reject(new ObjectStoreError('No access', 'denied')))
+  await assert.rejects(store.put('b', sourceOf()), { failure: 'denied', message: 'No access' })
+  assert.equal(logger.lines.length, 1)
+  assert.match(JSON.stringify(logger.lines), /Unknown CA/)
+})
+
+test('a truncated file is a failure of the source', async (t) => {
+  const { store, onLoop, inThread, path, file } = fixture(t)
   truncateSync(path, BYTES - 1)
-  await assert.rejects(store.put('a', sourceOf()), ObjectSourceError)
-  assert.deepEqual(await keysOf(inThread), [])
+  const source: ObjectSource = { size: BYTES, start: { file, bytes: BYTES }, read: (into, at) => file.read(into, at) }
+  await assert.rejects(store.put('a', source), ObjectSourceError)
+  assert.deepEqual([await keysOf(inThread), await keysOf(onLoop)], [[], []])
 })
 
 test("the thread's descriptor outlives the caller's until the thread has responded, and is not read afterwards", async (t) => {

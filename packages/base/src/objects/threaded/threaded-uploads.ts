@@ -5,7 +5,8 @@
  * Invariant: the thread reads only the source's own file. The caller may close its descriptor as soon as it has aborted the upload, and
  * the number may then be reused. So each upload has a descriptor of its own, which is closed when the thread has responded or exited.
  *
- * The thread starts with the first such upload. If it fails, the event loop performs that upload and all later ones.
+ * The thread starts with the first such upload. The event loop repeats an upload that fails there, because a thread lacks what an
+ * application has set for its own thread, such as the default CAs. If the thread itself fails, the event loop also performs all later ones.
  */
 import { type Deferred, deferred } from '../../deferred.ts'
 import type { DiskFile } from '../../disk/disk.ts'
@@ -16,14 +17,7 @@ import { errorMessageOf } from '../../thrown.ts'
 import type { Timers } from '../../time/timers.ts'
 import { withTimeout } from '../../time/with-timeout.ts'
 import { PART_BYTES } from '../bucket/part-buffers.ts'
-import {
-  type ObjectSource,
-  ObjectSourceError,
-  type ObjectStore,
-  ObjectStoreError,
-  type PutOptions,
-  readSource,
-} from '../object-store.ts'
+import { type ObjectSource, type ObjectStore, ObjectStoreError, type PutOptions, readSource } from '../object-store.ts'
 import type { UploadOutcome, UploadRequest, UploadResponse, UploadStart } from './upload-messages.ts'
 
 export { serveUploads } from './serve-uploads.ts'
@@ -32,7 +26,6 @@ export { serveUploads } from './serve-uploads.ts'
 export const REST_BYTES_MAX = 16 * 1024 * 1024
 /** How long disposal waits for the aborted uploads to clean up their parts. */
 export const END_MS_MAX = 3_000
-const CLOSED: UploadOutcome = { failure: 'unavailable', message: 'Cannot store an object: the store was closed' }
 
 export interface ThreadedUploadsOptions {
   /** Starts a thread that calls `serveUploads`. */
@@ -45,11 +38,12 @@ export class ThreadedUploads implements ObjectStore {
   readonly rewriteIntervalMs?: number
   readonly #store: ObjectStore
   readonly #options: ThreadedUploadsOptions
-  /** The uploads in the thread. An outcome is null if the thread has failed. */
+  /** The uploads in the thread. An outcome is null if the thread has exited. */
   readonly #running = new Map<number, Deferred<UploadOutcome | null>>()
   #thread: BackgroundThread | null = null
   #lastId = 0
-  #isEnded = false
+  #hasFailed = false
+  #isClosed = false
 
   /** Takes ownership of the store. */
   constructor(store: ObjectStore, options: ThreadedUploadsOptions) {
@@ -76,10 +70,18 @@ export class ThreadedUploads implements ObjectStore {
     signal?.throwIfAborted()
     const outcome = await this.#upload(start.file, { key, fileBytes: start.bytes, rest, signal })
     signal?.throwIfAborted()
-    if (outcome === null) return await this.#store.put(key, source, options)
-    if ('version' in outcome) return outcome.version
-    const { failure, message } = outcome
-    throw failure === 'source' ? new ObjectSourceError(message) : new ObjectStoreError(message, failure)
+    if (outcome !== null && 'version' in outcome) return outcome.version
+    if (this.#isClosed) throw new ObjectStoreError(`Cannot store object "${key}": the store was closed`, 'unavailable')
+    const version = await this.#store.put(key, source, options)
+    if (outcome !== null) this.#warnOfRepetition(outcome.problem)
+    return version
+  }
+
+  #warnOfRepetition(problem: string): void {
+    this.#options.logger.warn(
+      `An upload failed in its thread, and succeeded on the event loop, which increases latency: ${problem}. If the store has a private CA, name its file with the option "ca" of "object.store"`,
+      { event: 'tiering.upload-repeated' },
+    )
   }
 
   /** Resolves with null if the thread cannot perform the upload. */
@@ -87,7 +89,7 @@ export class ThreadedUploads implements ObjectStore {
     file: DiskFile,
     { signal, ...upload }: Pick<UploadStart, 'key' | 'fileBytes' | 'rest'> & { signal: AbortSignal | undefined },
   ): Promise<UploadOutcome | null> {
-    const descriptor = this.#isEnded ? null : reopen(file)
+    const descriptor = this.#hasFailed || this.#isClosed ? null : reopen(file)
     if (descriptor === null) return null
     const id = ++this.#lastId
     const ended = deferred<UploadOutcome | null>()
@@ -123,27 +125,27 @@ export class ThreadedUploads implements ObjectStore {
   }
 
   readonly #failed = (error: unknown): void => {
-    this.#isEnded = true
+    this.#hasFailed = true
     this.#thread = null
     this.#options.logger.warn(
       `The thread that uploads segments has failed: ${errorMessageOf(error)}. Uploads continue on the event loop, which increases latency. Restart the broker when it is convenient`,
       { event: 'tiering.upload-thread-failed' },
     )
-    this.#settleAll(null)
+    this.#abandonAll()
   }
 
   /** Called when the thread has exited. */
-  #settleAll(outcome: UploadOutcome | null): void {
-    for (const ended of this.#running.values()) ended.resolve(outcome)
+  #abandonAll(): void {
+    for (const ended of this.#running.values()) ended.resolve(null)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#isEnded = true
+    this.#isClosed = true
     for (const id of this.#running.keys()) this.#post({ kind: 'abort', id })
     const ending = Promise.all(Array.from(this.#running.values(), ({ promise }) => promise))
     const limit = { timers: this.#options.timers, timeoutMs: END_MS_MAX }
     const [outcomes] = await Promise.all([withTimeout(() => ending, limit), this.#store[Symbol.asyncDispose]()])
-    const exiting = Promise.resolve(this.#thread?.[Symbol.asyncDispose]()).then(() => this.#settleAll(CLOSED))
+    const exiting = Promise.resolve(this.#thread?.[Symbol.asyncDispose]()).then(() => this.#abandonAll())
     this.#thread = null
     // A thread that has not responded may hang in a read of a failing disk.
     if (outcomes !== undefined) await exiting

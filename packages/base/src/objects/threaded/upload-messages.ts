@@ -1,5 +1,4 @@
 /** The messages between threaded-uploads.ts and its thread (serve-uploads.ts). */
-import type { ObjectFailure } from '../object-store.ts'
 
 export interface UploadStart {
   readonly kind: 'start'
@@ -13,10 +12,7 @@ export interface UploadStart {
 
 export type UploadRequest = UploadStart | { readonly kind: 'abort'; readonly id: number }
 
-/** The failure `source` means that the file could not be read. */
-export type UploadOutcome =
-  | { readonly version: string }
-  | { readonly failure: ObjectFailure | 'source'; readonly message: string }
+export type UploadOutcome = { readonly version: string } | { readonly problem: string }
 
 export interface UploadResponse {
   readonly id: number
