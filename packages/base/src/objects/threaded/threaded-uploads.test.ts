@@ -28,6 +28,9 @@ function fixture(t: TestContext, { put, canStart = true }: { put?: ObjectStore['
   })
   const onLoop = new MemoryObjectStore()
   const inThread = new MemoryObjectStore()
+  // The two are one bucket for a reader, and are separate to show who has stored an object.
+  const getOwn = onLoop.get.bind(onLoop)
+  onLoop.get = (key, range) => inThread.get(key, range).catch(() => getOwn(key, range))
   const logger = new MemoryLogger()
   const started = deferred<UploadStart>()
   const thread = { starts: 0, hasExited: false, fail: (_error: Error) => {}, timeOut: () => {} }
@@ -151,6 +154,16 @@ test('the event loop repeats an upload that has failed in the thread, and report
   await assert.rejects(store.put('b', sourceOf()), { failure: 'denied', message: 'No access' })
   assert.equal(logger.lines.length, 1)
   assert.match(JSON.stringify(logger.lines), /Unknown CA/)
+})
+
+test('an upload of the thread counts only if the store itself has the whole object', async (t) => {
+  const { store, onLoop, logger, sourceOf } = fixture(t, { put: async () => 'a version in another bucket' })
+  await onLoop.put('shorter', sourceOf(1))
+  for (const key of ['absent', 'shorter']) {
+    await store.put(key, sourceOf())
+    await assertStored(onLoop, key)
+  }
+  assert.equal(logger.lines.length, 2)
 })
 
 test('a truncated file is a failure of the source', async (t) => {

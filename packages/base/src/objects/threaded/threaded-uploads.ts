@@ -68,13 +68,29 @@ export class ThreadedUploads implements ObjectStore {
     const rest = new Uint8Array(size - start.bytes)
     await readSource(source, rest, start.bytes)
     signal?.throwIfAborted()
-    const outcome = await this.#upload(start.file, { key, fileBytes: start.bytes, rest, signal })
+    const reported = await this.#upload(start.file, { key, fileBytes: start.bytes, rest, signal })
+    const outcome = reported !== null && 'version' in reported ? await this.#find(key, { size, signal }) : reported
     signal?.throwIfAborted()
     if (outcome !== null && 'version' in outcome) return outcome.version
     if (this.#isClosed) throw new ObjectStoreError(`Cannot store object "${key}": the store was closed`, 'unavailable')
     const version = await this.#store.put(key, source, options)
     if (outcome !== null) this.#warnOfRepetition(outcome.problem)
     return version
+  }
+
+  /** The caller will delete its file, so the object must be in the store that it reads, even if a library has sent the thread elsewhere. */
+  async #find(
+    key: string,
+    { size, signal }: { size: number; signal: AbortSignal | undefined },
+  ): Promise<UploadOutcome> {
+    try {
+      const found = await this.#store.get(key, { position: 0, bytesMax: 1, ...(signal && { signal }) })
+      return found.size === size
+        ? { version: found.version }
+        : { problem: `it has stored ${found.size} of ${size} bytes` }
+    } catch (error) {
+      return { problem: errorMessageOf(error) }
+    }
   }
 
   #warnOfRepetition(problem: string): void {
