@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { getCACertificates, setDefaultCACertificates } from 'node:tls'
+import { pathToFileURL } from 'node:url'
 import { NodeDisk } from '@ottla/base/disk'
 import { bytesSource, type ObjectSource } from '@ottla/base/objects'
 import { selfSigned } from '@ottla/base/testing/certificates.ts'
@@ -58,6 +59,13 @@ test("a broker's thread uploads a segment to its bucket, and the bucket's refusa
   server.failNext(refusal, refusal)
   await assert.rejects(store.put('next', segmentSource(t)), { failure: 'denied' })
   assert.deepEqual(logger.lines, [])
+})
+
+test('a directory store has no thread, and so reads the source', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'ottla-upload-store-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  await using store = await open(pathToFileURL(directory).href, new MemoryLogger())
+  await assert.rejects(store.put('segment', segmentSource(t)), { name: 'ObjectSourceError' })
 })
 
 test('the thread uses the environment variables with which the store was opened', async (t) => {

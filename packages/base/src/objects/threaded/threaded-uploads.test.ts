@@ -4,6 +4,7 @@ import { fstatSync, mkdtempSync, renameSync, rmSync, truncateSync, writeFileSync
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { deferred } from '../../deferred.ts'
 import { NodeDisk } from '../../disk/node-disk.ts'
 import { MemoryLogger } from '../../testing/memory-logger.ts'
@@ -132,6 +133,27 @@ test('small, conditional and other uploads, and all other calls, go to the store
   await store.delete(['small'])
   assert.deepEqual([await keysOf(store), thread.starts], [['long-rest', 'new', 'no-file'], 0])
   assert.deepEqual(await keysOf(onLoop), await keysOf(store))
+})
+
+test('the limit of the rest does not count the file', async (t) => {
+  const { store, inThread, sourceOf } = fixture(t)
+  await store.put('a', sourceOf(BYTES, Buffer.alloc(REST_BYTES_MAX)))
+  assert.deepEqual(await keysOf(inThread), ['a'])
+})
+
+test('disposal lets an aborted upload clean up before it ends the thread', async (t) => {
+  const mayEnd = deferred<void>()
+  const put: ObjectStore['put'] = (key, source, options) =>
+    untilAborted(key, source, options).finally(() => mayEnd.promise)
+  const { store, thread, sourceOf, started } = fixture(t, { put })
+  const aborted = assert.rejects(store.put('a', sourceOf()), { failure: 'unavailable' })
+  await started
+  const disposing = store[Symbol.asyncDispose]()
+  await setImmediate()
+  assert.equal(thread.hasExited, false)
+  mayEnd.resolve()
+  await Promise.all([disposing, aborted])
+  assert.equal(thread.hasExited, true)
 })
 
 test('a file that was renamed or replaced is uploaded through its source', async (t) => {
