@@ -6,7 +6,7 @@ import { after, describe, test } from 'node:test'
 import { deferred } from '../deferred.ts'
 import { objectContract } from '../testing/object-contract.ts'
 import type { BackgroundThread } from '../threads/background-thread.ts'
-import { DirectoryObjectStore } from './directory-store.ts'
+import { DirectoryObjectStore, makeSharedDirectory } from './directory-store.ts'
 import { bytesSource } from './object-store.ts'
 
 const base = mkdtempSync(join(tmpdir(), 'ottla-objects-'))
@@ -112,4 +112,34 @@ describe('DirectoryObjectStore', () => {
     assert.equal(String((await store.get('a', { position: 0, bytesMax: 9 })).content), 'x')
     assert.equal(isStored, false)
   })
+})
+
+test('a shared directory is created with its parents, whose names are fsynced up to the first that existed', {
+  skip: process.platform === 'win32',
+}, async (t) => {
+  const root = newRoot()
+  await using handle = await fs.promises.open(root)
+  const synced: number[] = []
+  t.mock.method(Object.getPrototypeOf(handle), 'sync', async function (this: typeof handle) {
+    synced.push((await this.stat()).ino)
+  })
+  for (let time = 0; time < 2; time++) await makeSharedDirectory(join(root, 'a', 'b'))
+  assert.deepEqual(
+    synced,
+    ['a/b', 'a', ''].map((path) => statSync(join(root, path)).ino),
+  )
+})
+
+test('only a shared store leaves the permissions of its objects to the umask', {
+  skip: process.platform === 'win32',
+}, async () => {
+  for (const isShared of [false, true]) {
+    const root = newRoot()
+    await using store = new DirectoryObjectStore(root, isShared ? { isShared } : {})
+    await store.put('a/b', bytesSource(Buffer.of(1)))
+    fs.mkdirSync(join(root, 'plain'))
+    writeFileSync(join(root, 'plain/file'), '')
+    const modeOf = (path: string): number => statSync(join(root, path)).mode & 0o777
+    assert.deepEqual([modeOf('a'), modeOf('a/b')], isShared ? [modeOf('plain'), modeOf('plain/file')] : [0o700, 0o600])
+  }
 })

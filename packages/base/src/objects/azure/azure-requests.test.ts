@@ -13,6 +13,7 @@ import { azureAuthorization } from './azure-authorization.ts'
 import { AzureObjectStore } from './azure-store.ts'
 
 const UPLOAD_ID = 'x-ms-meta-ottlaupload'
+const BLOCK_LIST = /^<\?xml [^>]+><BlockList>(<Latest>[^<]+<\/Latest>)+<\/BlockList>$/
 const MODIFIED = 'Wed, 30 Dec 2026 08:00:00 GMT'
 
 /** The block blobs of one container. */
@@ -58,6 +59,7 @@ class Container {
       this.#blocks.set(`${key} ${query.get('blockid')}`, body)
       return { status: 201 }
     }
+    if (query.get('comp') === 'blocklist' && !BLOCK_LIST.test(`${body}`)) throw new Rejection(400, 'InvalidXmlDocument')
     const uploadId = `${headers[UPLOAD_ID]}`
     if (headers['x-ms-blob-type'] === 'BlockBlob') return this.put(key, body, uploadId)
     if (query.get('comp') !== 'blocklist') throw new Rejection(400, 'MissingRequiredHeader')

@@ -57,3 +57,17 @@ test('an error does not quote a key that was given instead of its path', async (
   const tokens = tokensOf([() => Promise.reject(new Error("ENOENT: open '-----BEGIN PRIVATE KEY-----\nhidden'"))])
   await assert.rejects(tokens.header(signal), { message: "cannot get an access token: ENOENT: open '…" })
 })
+
+test('a reason is one line, and quotes nothing of a text that is not JSON', async () => {
+  for (const [reason, expected] of [
+    ['a \r\n\tb', 'a b'],
+    ['Bad: Unexpected token \'h\', "hidden\nkey" is not valid JSON', 'Bad: it is not JSON'],
+    ['Bad: "hidden" is not valid JSON', 'Bad: it is not JSON'],
+  ]) {
+    const tokens = tokensOf([() => Promise.reject(new Error(reason))])
+    await assert.rejects(tokens.header(signal), {
+      failure: 'unavailable',
+      message: `cannot get an access token: ${expected}`,
+    })
+  }
+})

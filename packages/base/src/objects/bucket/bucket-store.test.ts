@@ -1,5 +1,6 @@
 /** The invariants of ../README.md, with a service whose responses no real one gives on demand. */
 import assert from 'node:assert/strict'
+import { getEventListeners } from 'node:events'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { deferred } from '../../deferred.ts'
@@ -217,4 +218,14 @@ test('a store has the rewrite interval of its service, and removes uploads below
   for (const one of [plain, store]) await one.removeUploads({ beganBeforeMs: 1 })
   await store.removeUploads({ beganBeforeMs: 2, prefix: 'a/' })
   assert.deepEqual([plain.rewriteIntervalMs, store.rewriteIntervalMs, removed], [undefined, 7, ['p/ 1', 'p/a/ 2']])
+})
+
+test('a call that has ended is forgotten by its store and by its caller’s signal', async () => {
+  const signals: AbortSignal[] = []
+  const { store } = storeOf({ delete: async (_, signal) => void signals.push(signal) })
+  const { signal } = new AbortController()
+  await store.delete(['a'], { signal })
+  await store[Symbol.asyncDispose]()
+  await store.delete(['a'])
+  assert.deepEqual([getEventListeners(signal, 'abort'), signals.map(({ aborted }) => aborted)], [[], [false, true]])
 })

@@ -174,7 +174,7 @@ describe('GoogleObjectStore', () => {
     await assert.rejects(store.list(''), { name: 'ObjectStoreError', message: /certificate/ })
   })
 
-  for (const form of ['HOST', 'http://HOST/', 'http://HOST/storage/v1']) {
+  for (const form of ['HOST', ' HOST ', 'http://HOST/', 'http://HOST/storage/v1']) {
     test(`STORAGE_EMULATOR_HOST=${form} names an emulator, which gets no credentials`, async (t) => {
       await using server = await GoogleServer.start()
       await storeAt(t, form.replace('HOST', new URL(server.endpoint).host)).store.list('')

@@ -86,3 +86,16 @@ test('a part is signed with its hash and says whether it was retried, and only a
   assert.equal(await putMultipart({ library, client, location }, upload), '"v"')
   assert.deepEqual([parts.map(({ wasRetried }) => wasRetried), unknownCount], [[false, true], 1])
 })
+
+test('a listing tolerates an object without a time, and the probe’s wrong condition is a well-formed ETag', async (t) => {
+  const conditions: unknown[] = []
+  const store = await storeOf(t, ({ method, headers }) => {
+    if (method === 'GET')
+      return { body: '<ListBucketResult><Contents><Key>cluster-1/a</Key></Contents></ListBucketResult>' }
+    if (method === 'PUT') conditions.push(headers['if-match'])
+    return { headers: { etag: '"1"' } }
+  })
+  assert.deepEqual(await store.list(''), [{ key: 'a', size: 0, modifiedMs: 0 }])
+  await assert.rejects(store.probe(), { failure: 'denied', message: /ignores If-Match/ })
+  assert.deepEqual(conditions, [undefined, `"${'0'.repeat(32)}"`])
+})

@@ -5,8 +5,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
+
 import { deferred } from '../../deferred.ts'
 import { NodeDisk } from '../../disk/node-disk.ts'
+import { FakeTime } from '../../testing/fake-time.ts'
 import { MemoryLogger } from '../../testing/memory-logger.ts'
 import { MemoryObjectStore } from '../../testing/memory-object-store.ts'
 import { PART_BYTES } from '../bucket/part-buffers.ts'
@@ -34,7 +36,13 @@ function fixture(t: TestContext, { put, canStart = true }: { put?: ObjectStore['
   onLoop.get = (key, range) => inThread.get(key, range).catch(() => getOwn(key, range))
   const logger = new MemoryLogger()
   const started = deferred<UploadStart>()
-  const thread = { starts: 0, hasExited: false, fail: (_error: Error) => {}, timeOut: () => {} }
+  const thread = {
+    starts: 0,
+    hasExited: false,
+    fail: (_error: Error) => {},
+    timeOut: () => {},
+    exit: async (): Promise<void> => {},
+  }
   const store = new ThreadedUploads(onLoop, {
     logger,
     timers: {
@@ -57,6 +65,7 @@ function fixture(t: TestContext, { put, canStart = true }: { put?: ObjectStore['
         },
         keepProcess() {},
         async [Symbol.asyncDispose]() {
+          await thread.exit()
           thread.hasExited = true
         },
       }
@@ -246,4 +255,26 @@ test('disposal aborts the uploads, and ends a thread that does not respond', asy
   thread.timeOut()
   await Promise.all([disposing, abandoned])
   assert.deepEqual([thread.hasExited, isOpen(descriptor)], [true, false])
+})
+
+test('disposal waits for the exit of a thread that has responded', async (t) => {
+  const { store, thread, sourceOf } = fixture(t)
+  await store.put('a', sourceOf())
+  thread.exit = () => setImmediate()
+  await store[Symbol.asyncDispose]()
+  assert.equal(thread.hasExited, true)
+})
+
+test('a store that has started no thread has the rewrite interval of its own store, and closes that', async () => {
+  const closed: unknown[] = []
+  for (const rewriteIntervalMs of [undefined, 7]) {
+    const own = { rewriteIntervalMs, [Symbol.asyncDispose]: async () => void closed.push(rewriteIntervalMs) }
+    await using store = new ThreadedUploads(own as unknown as ObjectStore, {
+      startThread: () => assert.fail(),
+      logger: new MemoryLogger(),
+      timers: new FakeTime(),
+    })
+    assert.equal(store.rewriteIntervalMs, rewriteIntervalMs)
+  }
+  assert.deepEqual(closed, [undefined, 7])
 })
