@@ -6,6 +6,7 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-partition-reassignments.ts'
 import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'
 import { Execution, ExecutionError, type ExecutionOptions, MOVES_IN_FLIGHT_MAX } from './execution.ts'
+import { Throttle } from './throttle.ts'
 
 /** Moves partitions of `t` from broker 1 to `target` on a scripted broker, in fake time. A move ends only when the test ends it. */
 async function start(
@@ -109,4 +110,19 @@ test('moves that wait for a stopped broker are reported, whether or not others w
     await time.run(120_000)
     assert.deepEqual(events.slice(2), ['stalled'])
   }
+})
+
+test('a throttle that an earlier run has left is removed and reported only for a caller that asks for that', async (t) => {
+  const answers = [true, false]
+  const removal = t.mock.method(Throttle.prototype, 'removeLeftovers', async () => answers.shift())
+  let reports = 0
+  const asking = { onLeftoverThrottle: () => reports++ }
+  for (const options of [asking, asking, {}]) await (await start(1, options)).time.run(1_000)
+  assert.deepEqual([removal.mock.callCount(), reports], [2, 1])
+})
+
+test('a caller need not follow the start', async () => {
+  const { time, running, ended } = await start(1, { onStarted: undefined as never })
+  running.clear()
+  assert.deepEqual(await time.until(ended), [])
 })

@@ -28,6 +28,8 @@ interface Cluster {
   /** Each is `PARTITION:FROM>TO`. */
   readonly running?: readonly string[]
   readonly isOwn?: boolean
+  /** A letter for the rack of each broker from 1 on, running or not. */
+  readonly racks?: string
   readonly bytesIn?: readonly number[]
   readonly settings?: Partial<BalancerSettings>
 }
@@ -51,7 +53,16 @@ function reassignmentOf(text: string): RunningReassignment {
 function policyOf(first: Cluster) {
   const policy = new Policy()
   const at = (nowMs: number, changes: Partial<Cluster> = {}): Decision => {
-    const { brokers, rows, of = {}, running = [], isOwn = true, bytesIn = [], settings } = { ...first, ...changes }
+    const {
+      brokers,
+      rows,
+      of = {},
+      running = [],
+      isOwn = true,
+      racks = '',
+      bytesIn = [],
+      settings,
+    } = { ...first, ...changes }
     const moving = running.map(reassignmentOf)
     const partitions = rows.map((row, partition) => {
       const [digits, more] = typeof row === 'string' ? [row, {}] : row
@@ -72,7 +83,17 @@ function policyOf(first: Cluster) {
       bytesIn.map((bytes, partition) => [`t-${partition}`, { bytesIn: bytes, bytesOut: 0, requests: 0 }]),
     )
     return policy.decide(
-      { nowMs, snapshot: { state, running: moving, directories: [], racks: new Map() }, traffic, isOwn: () => isOwn },
+      {
+        nowMs,
+        snapshot: {
+          state,
+          running: moving,
+          directories: [],
+          racks: new Map(Array.from(racks, (rack, index) => [index + 1, rack])),
+        },
+        traffic,
+        isOwn: () => isOwn,
+      },
       { ...SETTINGS, ...settings },
     )
   }
@@ -271,10 +292,39 @@ test('an excluded broker gets nothing although it shares its disk, and the other
   ] as const) {
     const cluster = {
       brokers: '123',
-      rows: ['1', '1'],
+      rows: ['1', '1', '1', '1', '2', '3'],
       of: { 2: shared, 3: shared },
       settings: { excludedBrokers: [excluded] },
     }
     assert.equal(planned(cluster).next, next)
   }
+})
+
+test('nothing is copied while a whole rack is gone', () => {
+  const cluster = { brokers: '1234567', rows: ['18', '29'] }
+  for (const [racks, state] of [
+    ['aaaaaaabb', 'blocked'],
+    ['aaaaaaaab', 'moving'],
+  ] as const) {
+    const at = policyOf({ ...cluster, racks })
+    at(0)
+    assert.equal(at(MINUTE_MS).status.state, state)
+  }
+})
+
+test('a few bytes count as uneven only in the first hour after a broker has joined', () => {
+  const rowsOf = (...sizes: number[]): Row[] => sizes.map((bytes, index) => [index < 2 ? '1' : '2', { bytes }])
+  for (const [nowMs, message] of [
+    [60 * MINUTE_MS - 1, /of the mean of/],
+    [60 * MINUTE_MS, /are even$/],
+  ] as const) {
+    const at = policyOf({ brokers: '12', rows: rowsOf(1_000, 1_000, 1_000, 1_000) })
+    at(1_000)
+    assert.match(at(1_000 + nowMs, { rows: rowsOf(2_000, 2_000, 1_000, 1_000) }).status.message, message)
+  }
+})
+
+test('the bytes of an excluded topic count, although it stays', () => {
+  const rows: Row[] = [['1', { topic: 'pinned', bytes: 2 * GB }], '1', '1']
+  assert.equal(planned({ brokers: '12', rows, settings: { excludedTopics: ['pinned'] } }).next, '1:2 2:2')
 })
