@@ -191,3 +191,19 @@ test('a renewal that extends a lease sets no new timer, and a lease without a li
   new SessionLease({ ports, activeTime: { stalledMs: 0 } as ActiveTime }).renew(100, { sentMs: 0, intervalMs: 1 })
   assert.equal(after.mock.callCount(), 0)
 })
+
+test('a reader does not wake the heartbeat while a request of this interval is in flight', async (t) => {
+  for (const [agoMs, wakes] of [
+    [INTERVAL_MS - 1, 0],
+    [INTERVAL_MS, 1],
+  ] as const) {
+    const { lease, renew, stall, catchUp } = leaseOf()
+    const wake = t.mock.method(lease.due, 'wake')
+    renew(60_000)
+    stall(INTERVAL_MS)
+    lease.sending()
+    stall(agoMs)
+    await catchUp()
+    assert.equal(wake.mock.callCount(), wakes)
+  }
+})
