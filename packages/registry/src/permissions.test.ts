@@ -5,6 +5,7 @@ import { ACL_OPERATIONS, type ErrorName, errorCode } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
+import { ExplainAccess } from '@ottla/protocol/apis/10030-explain-access.ts'
 import type { Check, RunCheck } from './checks/check-types.ts'
 import type { RegistryError } from './errors.ts'
 import { AuthorizerProbe, type Operation, Permissions } from './permissions.ts'
@@ -168,3 +169,22 @@ for (const [rule, ...steps] of PROBES) {
     }
   })
 }
+
+test('a list is filtered with ExplainAccess where it exists, and its failure is not bypassed', async () => {
+  const { broker, time, open } = await fakeCluster()
+  let error: ErrorName = 'NONE'
+  broker.on(ExplainAccess, ({ checks }) => {
+    const decisions = checks.map(({ resourceType, resourceName, operation }) => {
+      const isAllowed = resourceName === 'a' && resourceType === 2 && operation === ACL_OPERATIONS.describe
+      return { isAllowed, rule: 'allow-acl', resourceType, superUser: null, acls: [] }
+    })
+    return { errorCode: errorCode(error), errorMessage: null, principal: 'User:ann', groups: [], host: '', decisions }
+  })
+  await using client = await open()
+  const requests = broker.count(Metadata)
+  const permissions = new Permissions({ isEnforced: async () => true }, async () => client)
+  assert.deepEqual(await time.until(permissions.readable(['b-value', 'a-key', 'a'])), ['a-key', 'a'])
+  error = 'INVALID_REQUEST'
+  await assert.rejects(time.until(permissions.readable(['a'])), { error })
+  assert.equal(broker.count(Metadata), requests)
+})

@@ -137,3 +137,30 @@ test('authentications, gaps, and the start and stop of auditing read as sentence
     'broker-1 stopped auditing',
   ])
 })
+
+test('each denied operation on a resource has a phrase of its own', () => {
+  const phrases = {
+    'AutoCreateTopics|topic': 'auto-create',
+    'DeleteTopics|topic': 'delete',
+    'CreatePartitions|topic': 'add partitions to',
+    'DeleteRecords|topic': 'delete records of',
+    'AlterConfigs|topic': 'replace the settings of',
+    'DescribeConfigs|topic': 'read the settings of',
+    'ElectLeaders|topic': 'elect leaders for',
+    'WriteTxnMarkers|topic': 'end a transaction in',
+    'Metadata|topic': 'describe',
+    'Fetch|topic': 'read',
+    'Produce|topic': 'write to',
+    'OffsetCommit|group': 'commit offsets for',
+    'DeleteGroups|group': 'delete',
+    'JoinGroup|group': 'join',
+    'RenewDelegationToken|token': 'renew',
+    'ExpireDelegationToken|token': 'expire',
+    'UnregisterBroker|broker': 'unregister',
+  }
+  for (const [key, phrase] of Object.entries(phrases)) {
+    const [operation, type] = key.split('|') as [string, string]
+    const action = { activity: 'denied', operation, resource: { type, name: 'a' }, status: 'failure' } as const
+    assert.equal(sentenceOf({ kind: 'action', actor, action }), `User:ann was not allowed to ${phrase} ${type} a`)
+  }
+})

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fakeCluster } from '@ottla/client/testing/fake-broker.ts'
 import { ExplainAccess } from '@ottla/protocol/apis/10030-explain-access.ts'
-import { KnownPermissions, onTopic } from './known-permissions.ts'
+import { KnownPermissions, onGroup, onTopic } from './known-permissions.ts'
 
 async function start(rule: string) {
   const { broker, time, open } = await fakeCluster()
@@ -18,7 +18,15 @@ async function start(rule: string) {
   const permissions = new KnownPermissions(time)
   const readable = (...names: string[]) =>
     time.until(permissions.filter(client, names, (name) => onTopic('read', name)))
-  return { broker, time, state, readable, [Symbol.asyncDispose]: () => client[Symbol.asyncDispose]() }
+  return {
+    broker,
+    time,
+    state,
+    client,
+    permissions,
+    readable,
+    [Symbol.asyncDispose]: () => client[Symbol.asyncDispose](),
+  }
 }
 
 test('asks once for each permission, notices a change within seconds, and keeps its answers while no broker responds', async () => {
@@ -36,4 +44,66 @@ test('asks once for each permission, notices a change within seconds, and keeps 
 test('a super user is not asked about again', async () => {
   await using started = await start('super-user')
   assert.deepEqual([await started.readable('a'), await started.readable('b'), started.state.asked], [['a'], ['b'], 1])
+})
+
+test('an answer lasts two seconds, and that of an unrestricted user five minutes', async () => {
+  for (const [rule, lastsMs] of [
+    ['allow-acl', 2_000],
+    ['super-user', 300_000],
+    ['no-authorizer', 300_000],
+  ] as const) {
+    await using started = await start(rule)
+    const { time, state, readable } = started
+    const askedAfter = async (ms: number): Promise<number> => {
+      time.stall(ms)
+      time.jumpWall(1e9)
+      await readable('a')
+      return state.asked
+    }
+    assert.deepEqual([await askedAfter(1), await askedAfter(lastsMs - 1), await askedAfter(1)], [1, 1, 2])
+  }
+})
+
+test('a broker that has failed to answer is not asked for two seconds, and Apache Kafka not for five minutes', async (t) => {
+  for (const [isKafka, pauseMs] of [
+    [false, 2_000],
+    [true, 300_000],
+  ] as const) {
+    const { broker, time, open } = await fakeCluster()
+    if (!isKafka)
+      broker.on(ExplainAccess, () => ({
+        errorCode: 31,
+        errorMessage: null,
+        principal: '',
+        groups: [],
+        host: '',
+        decisions: [],
+      }))
+    const client = await open()
+    const asking = t.mock.method(client.connections, 'any')
+    const permissions = new KnownPermissions(time)
+    const isAskedAfter = async (ms: number): Promise<boolean> => {
+      time.stall(ms)
+      asking.mock.resetCalls()
+      assert.equal(await time.until(permissions.allowsOnCluster(client, 'describe')), true)
+      return asking.mock.callCount() > 0
+    }
+    assert.deepEqual(
+      [await isAskedAfter(1), await isAskedAfter(pauseMs - 1), await isAskedAfter(1)],
+      [true, false, true],
+    )
+  }
+})
+
+test('answers are kept apart by operation, type and name', async () => {
+  await using started = await start('allow-acl')
+  const { time, state, client, permissions } = started
+  const needs = [onTopic('read', 'a'), onTopic('write', 'a'), onGroup('read', 'a'), onGroup('read', 'b')]
+  assert.deepEqual(await Array.fromAsync(needs, (need) => time.until(permissions.allows(client, need))), [
+    true,
+    true,
+    true,
+    false,
+  ])
+  assert.deepEqual([await time.until(permissions.allowsOnCluster(client, 'alter')), state.asked], [false, 5])
 })
