@@ -183,3 +183,15 @@ test('a new listener without a host must be advertised if another listener is re
     assert.equal(problemWith(after.listeners), null)
   }
 })
+
+test('a broker without stored settings in effect is not checked again', () => {
+  const file = { 'ssl.client.auth': 'required' }
+  const problemsOf = (stored: Settings, more: Settings = {}) =>
+    storedListenerProblems(configWith(stored, { ...file, ...more }).withDefault('ssl.trustmanager.algorithm', 'Custom'))
+      .length
+  const stored = { [`${OUT}max.connections`]: '5' }
+  assert.deepEqual(
+    [problemsOf(stored), problemsOf({}), problemsOf(stored, { 'dynamic.listeners.enable': 'false' })],
+    [1, 0, 0],
+  )
+})

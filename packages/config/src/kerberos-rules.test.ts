@@ -10,6 +10,7 @@ for (const [rules, principal, expected] of [
   ['DEFAULT', 'ann', 'ann'],
   ['DEFAULT', 'ann@AWAY', /no rule/],
   ['DEFAULT', 'ann@home', /no rule .* applies to ann@home$/],
+  ['RULE:[1:$1]', 'null@HOME', 'null'],
   ['RULE:[01:$1-x]', 'ann@HOME', 'ann-x'],
   ['RULE:[1:$10]', 'ann@HOME', /refers to nothing/],
   ['RULE:[1:$1](nn)', 'ann@HOME', /no rule/],
@@ -37,7 +38,7 @@ for (const [rules, principal, expected] of [
   test(`"${rules}" maps ${principal} to ${expected}`, () => {
     const map = (): string => new KerberosRules(rules).userOf(principal, 'HOME')
     if (typeof expected === 'string') assert.equal(map(), expected)
-    else assert.throws(map, expected)
+    else assert.throws(map, { name: 'KerberosRuleError', message: expected })
   })
 }
 

@@ -36,3 +36,10 @@ test('any number of owners cause a bounded number of events, whose counts still 
   const gaps = tally.drain().map((gap) => `${ownerIn(gap)}: ${gap.count}`)
   assert.deepEqual([gaps.length, gaps[0], gaps.at(-1)], [101, `${RESERVED_MAX}: 8`, 'other clients: 50'])
 })
+
+test('a repeated action without partitions keeps its resource as it is', () => {
+  const tally = new Tally('denials', RUN)
+  const what = { kind: 'action', action: { resource: { data: { name: 'a' } } } } as unknown as AuditEvent['what']
+  for (const timeMs of [1, 2]) tally.note({ what, timeMs }, { key: 'a', owner: 'ann' })
+  assert.deepEqual(tally.drain()[0]!.what, what)
+})

@@ -32,6 +32,7 @@ function writerOf(existing: Record<string, string> | null, errors: ErrorName[] =
     controller: {
       createTopics: async ([topic], { validateOnly }) => {
         done.push(`create ${topic!.partitionCount} ${topic!.replicationFactor}`)
+        assert.deepEqual(topic!.configs, [{ name: AUDIT_MARK, value: 'true' }])
         if (errors.length === 0 && !validateOnly) configs = new Map(topic!.configs.map((one) => [one.name, one.value!]))
         return outcomes()
       },

@@ -233,3 +233,12 @@ test('only the stores that a request names are loaded, once, and a file that bre
     /stored, but not in effect/,
   )
 })
+
+test('the stores of a listener that the same request removes are not loaded, and its port is no other listener’s', async () => {
+  const settings = { listeners: 'IN://127.0.0.1:1,NEW://127.0.0.1:3', [`${OUT}keystore.location`]: '/missing' }
+  assert.deepEqual(await change(settings), { error: '', steps: 'bind 3, stop 3, store, stop 2, bind 3' })
+  assert.match(
+    (await change({ ...settings, [`${IN}keystore.location`]: '/missing' })).error,
+    /certificates of listener IN/,
+  )
+})

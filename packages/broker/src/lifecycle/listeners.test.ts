@@ -44,8 +44,12 @@ function listenersWith(dynamic: Settings = {}, more: Settings = {}) {
   let config = configOf(dynamic)
   const lists: string[] = []
   const own = network.join('broker')
+  const stopping = new Map<number, Promise<void>>()
   // The network in memory has no TLS, and no test here needs a handshake.
-  const listen = ({ tls: _, ...options }: ListenOptions) => own.listen(options)
+  const listen = async ({ tls: _, ...options }: ListenOptions) => {
+    const listening = await own.listen(options)
+    return { port: listening.port, stop: () => listening.stop().then(() => stopping.get(listening.port)) }
+  }
   const ports = { network: { listen }, clock: time, timers: time, logger, certificateFiles: files }
   const listeners = new BrokerListeners({
     ports: ports as unknown as BrokerPorts,
@@ -60,6 +64,8 @@ function listenersWith(dynamic: Settings = {}, more: Settings = {}) {
     time,
     listeners,
     lists,
+    /** By port: what a socket awaits before it has stopped. */
+    stopping,
     events: () => logger.lines.splice(0).map(({ fields }) => fields['event']),
     open: () =>
       listeners.open({} as RequestDispatcher, {
@@ -201,4 +207,16 @@ test('a failed startup names the stored settings that may have caused it, and no
     (error) =>
       error instanceof ConfigError && error.problems[1]!.endsWith(': listener.name.http.ssl.keystore.location'),
   )
+})
+
+test('a change does not wait for a removed listener to stop, but disposal does', async () => {
+  for (const port of [1, 2]) {
+    const { time, listeners, stopping, open, change } = listenersWith()
+    await open()
+    stopping.set(port, time.sleep(1_000))
+    await change({ listeners: A })
+    assert.equal(time.monotonicMs(), 0)
+    await time.until(listeners[Symbol.asyncDispose]())
+    assert.equal(time.monotonicMs(), 1_000)
+  }
 })

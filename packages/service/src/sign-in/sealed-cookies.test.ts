@@ -32,3 +32,10 @@ test('a sealed value opens only for the same purpose, address and secret', async
   assert.equal(await cookiesAt(`${url}b/`).open('session', sealed), null)
   assert.equal(await cookiesAt(url, 'other').open('session', sealed), null)
 })
+
+test('a failure of the platform is not taken for an invalid cookie', async (t) => {
+  const cookies = new SealedCookies(new URL('https://kafka.example.com/'), 's'.repeat(32))
+  const sealed = await cookies.seal('session', Buffer.of(1))
+  t.mock.method(crypto.subtle, 'importKey', () => Promise.reject(new TypeError('No AES')))
+  await assert.rejects(cookies.open('session', sealed), /No AES/)
+})

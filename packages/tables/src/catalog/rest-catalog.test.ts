@@ -96,3 +96,9 @@ test('a commit requires everything that its change was derived from', async () =
     updates: [{ action: 'set-current-schema', 'schema-id': 1 }],
   })
 })
+
+test('without a warehouse, the configuration is asked for without one', async () => {
+  const { catalog, paths } = catalogOf([CONFIG, [404]])
+  await catalog.list()
+  assert.deepEqual(paths, ['config', 'namespaces/a%1Fb/tables'])
+})

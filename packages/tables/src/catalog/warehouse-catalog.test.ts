@@ -164,3 +164,12 @@ test('each store has the URIs that readers know', async () => {
     assert.deepEqual([(await tables.open('orders', OPEN)).location, opened], [location, [url]])
   }
 })
+
+test('a commit whose base version still exists stays, even if the manifest list of that version is gone', async () => {
+  const lake = new Lake()
+  await lake.add(await lake.open(), 1)
+  const list = currentSnapshot(await lake.metadata())!['manifest-list']
+  await lake.store.delete([list.slice('s3://lake/'.length)])
+  await lake.setProperties({ a: 'b' })
+  assert.equal((await lake.metadata()).properties['a'], 'b')
+})

@@ -303,3 +303,11 @@ test('a registry that learns of a schema late rejects nothing, and a commit wait
   await table.commit([withNextId(2), withNextId(3)])
   assert.deepEqual([waits, (await table.reasons()).length], [2, 2])
 })
+
+test('a record is decoded again for its types although later records have replaced the decoders', async () => {
+  const table = new RecordFixture()
+  const encode = table.encoder('JSON', { type: 'object' })
+  const strays = Array.from({ length: 1_001 }, (_, i) => Buffer.of(0, 0, 1, i >> 8, i & 255, 0))
+  await table.commit([encode({ a: 1 }), ...strays])
+  assert.deepEqual([await table.rows(), (await table.reasons()).length], [[{ a: 1n }], strays.length])
+})

@@ -287,3 +287,15 @@ test('the status of a table that cannot follow its topic has no lag, and says wh
   fixture.stopping.abort(new Error('Interrupted'))
   await assert.rejects(statusOf({}), /Interrupted/)
 })
+
+test('a stated type that another writer overtakes is a conflict, and is applied in the next turn', async () => {
+  await using fixture = await SyncFixture.start()
+  await fixture.commit(numbered(0, 1))
+  const rewrites = [() => fixture.lake.rewrite()]
+  const store = intercepted(fixture.lake.store, async (call, what) => {
+    if (what.startsWith('put orders/data')) await rewrites.pop()?.()
+    return await call()
+  })
+  const { conflicts } = await fixture.sync({ tables: await fixture.lake.tables({ store }), columns: ['n=string'] })
+  assert.deepEqual([conflicts, await fixture.column('n')], [1, ['0']])
+})

@@ -588,3 +588,14 @@ test('disposing the coordinator completes every request and cancels every timer'
   assert.equal(fixture.partitions.closedCleanly, true)
   assert.equal(fixture.time.pendingTimers, 0)
 })
+
+test('the responses that wait for a commit are counted against both limits', async () => {
+  const fixture = await CoordinatorFixture.open()
+  fixture.disk.holdSyncs()
+  for (const key of ['a', 'b']) fixture.submit(put([key, '1']))
+  await fixture.settle()
+  assert.deepEqual(
+    fixture.coordinator.limits().map(({ used }) => used),
+    [2, 2],
+  )
+})
