@@ -58,7 +58,8 @@ for (const [rule, readings, expected] of CASES) {
     let now = readings[0]!
     const isKafka = typeof now === 'object' && 'end' in now
     if (!isKafka)
-      broker.on(DescribeLoad, () => {
+      broker.on(DescribeLoad, ({ includePartitions }) => {
+        assert.equal(includePartitions, true)
         if (now === 'refused') return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED') }
         const counters = typeof now === 'object' && 'counter' in now ? [now.counter] : []
         const rowOf = (bytesIn: number) => ({ ...PARTITION, bytesIn, bytesOut: 2 * bytesIn, requests: bytesIn / 100 })
@@ -73,12 +74,18 @@ for (const [rule, readings, expected] of CASES) {
     const meter = new TrafficMeter(client)
     let rates: number[] | null = null
     for (now of readings) {
+      await time.run(10_000)
+      time.jumpWall(60_000)
       const leader = (typeof now === 'object' && 'end' in now && now.leader) || 1
       const state = { brokers: [{ id: 1, rack: null }], partitions: [{ ...PARTITION, leader }] }
       const traffic = (await time.until(meter.read(state, signal))).get('t-0')
       rates = traffic === undefined ? null : [traffic.bytesIn, traffic.bytesOut, traffic.requests].map(Math.round)
-      await time.run(10_000)
     }
     assert.deepEqual(rates, expected)
   })
 }
+
+test('an aborted reading rejects, and is not taken for one without traffic', async () => {
+  const meter = new TrafficMeter(await (await fakeCluster()).open())
+  await assert.rejects(meter.read({ brokers: [], partitions: [] }, AbortSignal.abort(new Error('Stopped'))), /Stopped/)
+})

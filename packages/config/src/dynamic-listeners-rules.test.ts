@@ -195,3 +195,9 @@ test('a broker without stored settings in effect is not checked again', () => {
     [1, 0, 0],
   )
 })
+
+test('a listener’s own Java class in the file is refused once a stored setting adds that listener', () => {
+  const name = 'listener.name.later.ssl.engine.factory.class'
+  const config = configWith({ listeners: `${LISTENERS},LATER://127.0.0.1:9094` }, { [name]: 'Custom' })
+  assert.ok(storedListenerProblems(config)[0]!.includes(`${name}=Custom`))
+})

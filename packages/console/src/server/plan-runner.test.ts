@@ -91,7 +91,10 @@ test('a cancelled or replaced plan drops its waiting moves, and has not failed',
     state.signals.map(({ aborted }) => aborted),
     [true, false],
   )
-  assert.deepEqual(await time.until(runner.stop().then(() => runner.waiting)), [])
+  assert.deepEqual(await time.until(runner.stop().then(() => [runner.waiting.length, state.signals[1]!.aborted])), [
+    0,
+    true,
+  ])
   state.areDone = true
   await time.run(5_000)
   assert.deepEqual([state.started.includes(20), runner.failure], [false, null])

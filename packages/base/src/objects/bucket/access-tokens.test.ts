@@ -71,3 +71,7 @@ test('a reason is one line, and quotes nothing of a text that is not JSON', asyn
     })
   }
 })
+
+test('a caller that has already aborted gets no token', async () => {
+  await assert.rejects(tokensOf([async () => 'token']).header(AbortSignal.abort(new Error('Stopped'))), /Stopped/)
+})

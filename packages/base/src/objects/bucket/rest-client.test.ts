@@ -94,3 +94,8 @@ test('a throttled request waits longer before each retry', async (t) => {
   await assert.rejects(client.send(GET), { failure: 'unavailable', message: 'the request failed (status 429)' })
   assert.ok(timers.nowMs >= 11_000 && timers.nowMs <= 16_500, `${timers.nowMs}`)
 })
+
+test('a range has the length that its response states', async (t) => {
+  const { client } = await clientOf(t, [{ headers: { etag: 'v' }, body: 'abc' }])
+  assert.equal(rangeResponseOf(await client.open(GET), { header: 'etag', term: 'ETag' }).contentLength, 3)
+})
