@@ -88,7 +88,10 @@ export class ExpiringRecords implements Workload {
       const free = id < 0 || this.#filled.has(id) ? null : fillDisk(id)
       if (free === null) continue
       this.#filled.add(id)
-      await this.#expire(id)
+      await this.#expire(id, () => {
+        free()
+        fillDisk(id)
+      })
       this.#isOverdue = false
       free()
     }
@@ -107,7 +110,7 @@ export class ExpiringRecords implements Workload {
     }
   }
 
-  async #expire(brokerId: number): Promise<void> {
+  async #expire(brokerId: number, refill: () => void): Promise<void> {
     const { time, events, log, topicPartition, deletionMsMax, leaderId, incarnationOf, logOn } = this.#options
     log(`the disk of broker ${brokerId} is full while records of ${nameOf(topicPartition)} expire`)
     const [incarnation, endMs] = [incarnationOf(brokerId), time.monotonicMs() + RETENTION_MS + deletionMsMax]
@@ -116,6 +119,8 @@ export class ExpiringRecords implements Workload {
     while (time.monotonicMs() < endMs + CONFIRMATION_MS_MAX) {
       this.#isOverdue = time.monotonicMs() >= endMs
       if (this.#isOverdue && replica!.segments === 1) break
+      // Without the store, a broker deletes only on a disk that is nearly full, and a journal checkpoint may have freed much of this one.
+      if (this.#isOverdue) refill()
       // The end of the faults does not excuse an overdue deletion.
       await (this.#isOverdue ? time.sleep(POLL_MS) : this.#pause(POLL_MS))
       replica = logOn(brokerId)
