@@ -30,7 +30,7 @@ const STATIC = {
 }
 const IMAGE = { quotas: new Map(), brokers: new Map(), sessions: new Map() } as unknown as MetadataImage
 
-/** The listeners of a broker without request handlers. `lists` has each list of listeners that the services were told. */
+/** The listeners of a broker without request handlers. `lists` has each list of listeners that the services received. */
 function listenersWith(dynamic: Settings = {}, more: Settings = {}) {
   const time = new FakeTime({ wallMs: Date.now() })
   const logger = new MemoryLogger()
@@ -101,7 +101,7 @@ function listenersWith(dynamic: Settings = {}, more: Settings = {}) {
   }
 }
 
-test('the sockets follow the settings, and the services are told only of changes that concern them', async () => {
+test('the sockets follow the settings, and the services are notified only of changes that concern them', async () => {
   await using it = listenersWith()
   await it.publish({})
   assert.deepEqual([it.listeners.opened, it.listeners.limits(), await it.bound()], [[], [], []])
@@ -140,7 +140,7 @@ test('a listener that cannot be opened or advertised is reported, and invalid se
   assert.deepEqual([problems.length, problems[1], it.lists.at(-1)], [2, 'No store', 'A:1:1'])
 })
 
-test('a changed store is loaded once, also that of the HTTP endpoint, and the services are told', async () => {
+test('a changed store is loaded once, also that of the HTTP endpoint, and the services are notified', async () => {
   await using it = listenersWith({}, { listeners: `${A},S://broker:2` })
   await it.open()
   assert.equal(it.listeners.hasHttps, false)
