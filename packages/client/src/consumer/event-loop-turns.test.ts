@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { EventLoopShare } from './event-loop-share.ts'
 
-/** `events` has the catch-ups of the renewals, if the reader has any. */
+/** `events` records each time that overdue lease renewals have completed. */
 function shareOf({ hasRenewals = true } = {}) {
   const time = new FakeTime()
   const state = { isBehind: false, readMs: -1, events: [] as string[] }
