@@ -106,7 +106,12 @@ export function moveTasks(started: () => OperatedCluster): void {
     const dialog = await dialogOf(page, 'Start the moves')
     await dialog.getByLabel('Throttle the replication').uncheck()
     assert.equal(await commandIn(dialog), 'ottla cluster balance --execute')
-    await dialog.getByRole('button', { name: 'Start the moves' }).click()
+    // The page ends its plan by removing any throttle, which must not be that of the next test.
+    const [finished] = await Promise.all([
+      page.waitForResponse(`${origins[0]}/api/v1/moves/finish`),
+      dialog.getByRole('button', { name: 'Start the moves' }).click(),
+    ])
+    assert.ok(finished.ok(), await finished.text())
     await waitUntil('the balance', async () => {
       const { moves } = await (await page.request.get(`${origins[0]}/api/v1/moves/plan`)).json()
       return moves.length === 0 && (await listPartitionReassignments(console.client)).length === 0
