@@ -130,6 +130,8 @@ export function failedWith(error: unknown, ...failures: readonly RequestFailure[
 
 /** The maximum number of attempts for a request, for an upload that meets conflicts, and for a download that is interrupted. */
 export const ATTEMPTS_MAX = 5
+/** How long the disposal of a store waits for aborted multipart uploads to clean up their parts. */
+export const END_MS_MAX = 3_000
 export const CONNECTIONS_MAX = 64
 
 /**

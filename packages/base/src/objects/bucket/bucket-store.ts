@@ -20,14 +20,11 @@ import {
   type PutOptions,
   type RemovalOptions,
 } from '../object-store.ts'
-import { type BucketApi, RequestError } from './bucket-api.ts'
+import { type BucketApi, END_MS_MAX, RequestError } from './bucket-api.ts'
 import { Download } from './download.ts'
 import { PartBuffers } from './part-buffers.ts'
 import { type MatchFormat, Probe } from './probe.ts'
 import { Upload } from './upload.ts'
-
-/** How long disposal waits for aborted multipart uploads to clean up their parts. */
-const END_MS_MAX = 3_000
 
 /** The key prefix of probe objects, which cannot collide with a valid key. Earlier releases left a probe object named `~conditions`. */
 const PROBE_PREFIX = '~'

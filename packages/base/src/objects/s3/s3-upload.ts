@@ -14,7 +14,7 @@ import { rethrow, statusOf } from './s3-failure.ts'
 
 export const UPLOAD_ID_HEADER = 'ottla-upload'
 /** Timeout for cleaning up after a failed upload. */
-const END_MS_MAX = 10_000
+const ABORT_MS_MAX = 10_000
 
 export interface S3Access {
   readonly library: S3Library
@@ -51,7 +51,7 @@ export async function putMultipart(access: S3Access, upload: UploadRequest): Pro
   } catch (error) {
     // If the abort fails too, `removeUploads` removes the parts later.
     const command = new library.AbortMultipartUploadCommand(begun)
-    await client.send(command, { abortSignal: AbortSignal.timeout(END_MS_MAX) }).catch(() => {})
+    await client.send(command, { abortSignal: AbortSignal.timeout(ABORT_MS_MAX) }).catch(() => {})
     throw error
   }
 }

@@ -11,9 +11,10 @@ import { NodeDisk } from '../../disk/node-disk.ts'
 import { FakeTime } from '../../testing/fake-time.ts'
 import { MemoryLogger } from '../../testing/memory-logger.ts'
 import { MemoryObjectStore } from '../../testing/memory-object-store.ts'
+import { END_MS_MAX } from '../bucket/bucket-api.ts'
 import { PART_BYTES } from '../bucket/part-buffers.ts'
 import { type ObjectSource, ObjectSourceError, type ObjectStore, ObjectStoreError } from '../object-store.ts'
-import { END_MS_MAX, REST_BYTES_MAX, serveUploads, ThreadedUploads } from './threaded-uploads.ts'
+import { REST_BYTES_MAX, serveUploads, ThreadedUploads } from './threaded-uploads.ts'
 import type { UploadStart } from './upload-messages.ts'
 
 const BYTES = PART_BYTES + 1

@@ -16,6 +16,7 @@ import type { BackgroundThread, BackgroundThreadOptions } from '../../threads/ba
 import { errorMessageOf } from '../../thrown.ts'
 import type { Timers } from '../../time/timers.ts'
 import { withTimeout } from '../../time/with-timeout.ts'
+import { END_MS_MAX } from '../bucket/bucket-api.ts'
 import { PART_BYTES } from '../bucket/part-buffers.ts'
 import { type ObjectSource, type ObjectStore, ObjectStoreError, type PutOptions, readSource } from '../object-store.ts'
 import type { UploadOutcome, UploadRequest, UploadResponse, UploadStart } from './upload-messages.ts'
@@ -24,8 +25,6 @@ export { serveUploads } from './serve-uploads.ts'
 
 /** The content after the file is copied to the thread in one piece. A source with more of it is uploaded by the event loop. */
 export const REST_BYTES_MAX = 16 * 1024 * 1024
-/** How long disposal waits for the aborted uploads to clean up their parts. */
-export const END_MS_MAX = 3_000
 
 export interface ThreadedUploadsOptions {
   /** Starts a thread that calls `serveUploads`. */
