@@ -1,10 +1,16 @@
 /** The thread's side of threaded-uploads.ts. */
 import { assert } from '../../assert.ts'
+import { deferred } from '../../deferred.ts'
 import { fs } from '../../node-modules.ts'
 import type { BackgroundThreadHost } from '../../threads/background-thread.ts'
 import { errorMessageOf } from '../../thrown.ts'
 import type { ObjectSource, ObjectStore } from '../object-store.ts'
 import type { UploadOutcome, UploadRequest, UploadResponse, UploadStart } from './upload-messages.ts'
+
+interface Read {
+  readonly into: Uint8Array
+  readonly position: number
+}
 
 /** Performs the host's uploads in the store. If `opening` rejects, the thread fails. */
 export function serveUploads(host: BackgroundThreadHost, opening: Promise<Pick<ObjectStore, 'put'>>): void {
@@ -31,7 +37,7 @@ async function outcomeOf(
   let hasEnded = false
   const read: ObjectSource['read'] = async (into, position) => {
     assert(!hasEnded, 'A file must not be read after its upload, because its descriptor may belong to another file')
-    return readAt(upload, { into, position })
+    return await readAt(upload, { into, position })
   }
   const source = { size: upload.fileBytes + upload.rest.length, read }
   try {
@@ -43,14 +49,11 @@ async function outcomeOf(
   }
 }
 
-/** Blocks, because the thread pool would read at the priority of requests. Returns less if the file has been truncated. */
-function readAt(
-  { descriptor, fileBytes, rest }: UploadStart,
-  { into, position }: { readonly into: Uint8Array; readonly position: number },
-): number {
+/** Resolves with less if the file has been truncated. */
+async function readAt({ descriptor, fileBytes, rest }: UploadStart, { into, position }: Read): Promise<number> {
   const fromFile = Math.max(0, Math.min(into.length, fileBytes - position))
   for (let done = 0; done < fromFile; ) {
-    const count = fs.readSync(descriptor, into, done, fromFile - done, position + done)
+    const count = await readOnce(descriptor, { into: into.subarray(done, fromFile), position: position + done })
     if (count === 0) return done
     done += count
   }
@@ -58,4 +61,13 @@ function readAt(
   const fromRest = rest.subarray(restAt, restAt + into.length - fromFile)
   into.set(fromRest, fromFile)
   return fromFile + fromRest.length
+}
+
+/** Uses the thread pool, because a blocking read of a disk that hangs would also stop the uploads from all other disks. */
+function readOnce(descriptor: number, { into, position }: Read): Promise<number> {
+  const { promise, resolve, reject } = deferred<number>()
+  fs.read(descriptor, into, 0, into.length, position, (error, count) =>
+    error == null ? resolve(count) : reject(error),
+  )
+  return promise
 }

@@ -1,6 +1,6 @@
 /** Both sides run in this thread, on real files. packages/config/src/upload-thread.test.ts runs the real thread. */
 import assert from 'node:assert/strict'
-import { fstatSync, mkdtempSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
+import fs, { fstatSync, mkdtempSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -129,6 +129,39 @@ test('the thread reads any range of the object', async (t) => {
   await store.put('a', sourceOf())
   const end = CONTENT.toString('latin1', BYTES - 4, BYTES)
   assert.deepEqual(pieces, [`4 ${end}`, `4 ${end.slice(2)}it`, '4 its ', '4 inde'])
+})
+
+type ReadArguments = [number, Uint8Array, number, number, number, (error: Error | null, count: number) => void]
+
+test('the thread continues a read that the kernel has ended early', async (t) => {
+  const { store, inThread, sourceOf } = fixture(t)
+  const { read } = fs
+  t.mock.method(fs, 'read', (...[descriptor, into, at, length, position, done]: ReadArguments) =>
+    read(descriptor, into, at, Math.min(length, 100_003), position, done),
+  )
+  await store.put('a', sourceOf())
+  await assertStored(inThread, 'a')
+})
+
+test('a read that fails in the thread is repeated by the event loop, through the source', async (t) => {
+  const { store, onLoop, inThread, logger, sourceOf } = fixture(t)
+  t.mock.method(fs, 'read', (...[, , , , , done]: ReadArguments) => done(new Error('EIO: i/o error'), 0))
+  await store.put('a', sourceOf())
+  assert.deepEqual([await keysOf(inThread), await keysOf(onLoop)], [[], ['a']])
+  assert.match(JSON.stringify(logger.lines), /EIO/)
+})
+
+test('a read that hangs delays only its own upload', async (t) => {
+  const { store, inThread, sourceOf } = fixture(t)
+  const hung = deferred<ReadArguments>()
+  t.mock.method(fs, 'read', (...args: ReadArguments) => hung.resolve(args), { times: 1 })
+  const delayed = store.put('a', sourceOf())
+  const args = await Promise.race([hung.promise, delayed.then(() => assert.fail('The read was a blocking one'))])
+  await store.put('b', sourceOf())
+  assert.deepEqual(await keysOf(inThread), ['b'])
+  fs.read(...args)
+  await delayed
+  await assertStored(inThread, 'a')
 })
 
 test('small, conditional and other uploads, and all other calls, go to the store itself', async (t) => {

@@ -1,6 +1,6 @@
 /**
- * Uploads large files from a thread, which opens the same store a second time (serve-uploads.ts). The reads, hashes, encryption and
- * buffers of an upload then cost the event loop neither time nor garbage collections. All other calls go to the store itself.
+ * Uploads large files from a thread, which opens the same store a second time (serve-uploads.ts). The hashes, encryption and buffers of
+ * an upload then cost the event loop neither time nor garbage collections. All other calls go to the store itself.
  *
  * Invariant: the thread reads only the source's own file. The caller may close its descriptor as soon as it has aborted the upload, and
  * the number may then be reused. So each upload has a descriptor of its own, which is closed when the thread has responded or exited.
@@ -162,7 +162,7 @@ export class ThreadedUploads implements ObjectStore {
     const [outcomes] = await Promise.all([withTimeout(() => ending, limit), this.#store[Symbol.asyncDispose]()])
     const exiting = Promise.resolve(this.#thread?.[Symbol.asyncDispose]()).then(() => this.#abandonAll())
     this.#thread = null
-    // A thread that has not responded may hang in a read of a failing disk.
+    // A thread that has not responded may be waiting for a read of a hung disk, and cannot exit before that ends.
     if (outcomes !== undefined) await exiting
   }
 }
