@@ -94,7 +94,7 @@ export class ThreadedUploads implements ObjectStore {
 
   #warnOfRepetition(problem: string): void {
     this.#options.logger.warn(
-      `An upload failed in its thread, and succeeded on the event loop, which increases latency: ${problem}. If the store has a private CA, name its file with the option "ca" of "object.store"`,
+      `An upload failed in its thread, and succeeded on the event loop, which increases latency: ${problem}. If the store has a private CA, name its file with the option "ca" of "object.store". If the store had a brief failure, there is nothing to do`,
       { event: 'tiering.upload-repeated' },
     )
   }
