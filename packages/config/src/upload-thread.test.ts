@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { getPriority, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { getCACertificates, setDefaultCACertificates } from 'node:tls'
@@ -59,6 +59,18 @@ test("a broker's thread uploads a segment to its bucket, and the bucket's refusa
   server.failNext(refusal, refusal)
   await assert.rejects(store.put('next', segmentSource(t)), { failure: 'denied' })
   assert.deepEqual(logger.lines, [])
+})
+
+test('the thread has a low priority', {
+  skip: process.platform !== 'linux' && 'only Linux has per-thread priorities',
+}, async (t) => {
+  useS3Keys(t)
+  await using server = await S3Server.start()
+  await using store = await open(`s3://${BUCKET}/c?endpoint=${server.endpoint}&region=us-east-1`, new MemoryLogger())
+  const earlier = readdirSync('/proc/self/task')
+  await store.put('segment', segmentSource(t))
+  const started = readdirSync('/proc/self/task').filter((id) => !earlier.includes(id))
+  assert.ok(started.some((id) => getPriority(Number(id)) === 10))
 })
 
 test('a directory store has no thread, and so reads the source', async (t) => {

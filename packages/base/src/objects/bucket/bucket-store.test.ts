@@ -4,6 +4,7 @@ import { getEventListeners } from 'node:events'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { deferred } from '../../deferred.ts'
+import { systemRandom } from '../../random.ts'
 import { SkippingTimers } from '../../testing/cloud-fixture.ts'
 import { bytesSource } from '../object-store.ts'
 import {
@@ -98,6 +99,17 @@ test('a download takes no other range for its own, no more than it asked for, an
   assert.equal((await download(response('1', undefined, '')))[0], ' 1')
   const [outcome, ...requests] = await download(...Array.from({ length: 9 }, () => response('1', 'bytes 2-5/9', '')))
   assert.deepEqual([outcome, requests.length], ['unavailable', ATTEMPTS_MAX])
+})
+
+test('the pauses of an interrupted download grow', async (t) => {
+  t.mock.method(systemRandom, 'below', (bound: number) => bound - 1)
+  const sleep = t.mock.method(SkippingTimers.prototype, 'sleep')
+  const { store } = storeOf({ read: async () => response('v', 'bytes 2-5/9', '') })
+  await assert.rejects(store.get('a', RANGE), { failure: 'unavailable' })
+  assert.deepEqual(
+    sleep.mock.calls.map((call) => call.arguments[0]),
+    [199, 399, 599, 799],
+  )
 })
 
 test('an upload starts again only after a conflict, and a bounded number of times', async () => {

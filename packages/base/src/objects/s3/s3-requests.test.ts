@@ -87,6 +87,32 @@ test('a part is signed with its hash and says whether it was retried, and only a
   assert.deepEqual([parts.map(({ wasRetried }) => wasRetried), unknownCount], [[false, true], 1])
 })
 
+test('a failed upload gives up the removal of its parts at a time limit', async (t) => {
+  const limit = new AbortController()
+  t.mock.method(AbortSignal, 'timeout', () => limit.signal)
+  let removals = 0
+  const location = await locationFor(t, ({ method }) => {
+    if (method !== 'DELETE')
+      return { body: '<InitiateMultipartUploadResult><UploadId>u</UploadId></InitiateMultipartUploadResult>' }
+    removals++
+    limit.abort()
+    return { status: 500 }
+  })
+  const client = makeClient(library, location)
+  t.after(() => client.destroy())
+  const upload: UploadRequest = {
+    key: 'k',
+    id: 'id',
+    size: 2,
+    condition: {},
+    signal: new AbortController().signal,
+    onUnknownOutcome: () => {},
+    sendParts: () => Promise.reject(new Error('no parts')),
+  }
+  await assert.rejects(putMultipart({ library, client, location }, upload), /no parts/)
+  assert.equal(removals, 1)
+})
+
 test('a listing tolerates an object without a time, and the probe’s wrong condition is a well-formed ETag', async (t) => {
   const conditions: unknown[] = []
   const store = await storeOf(t, ({ method, headers }) => {

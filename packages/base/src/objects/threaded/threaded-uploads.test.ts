@@ -1,5 +1,6 @@
 /** Both sides run in this thread, on real files. packages/config/src/upload-thread.test.ts runs the real thread. */
 import assert from 'node:assert/strict'
+import { getEventListeners } from 'node:events'
 import fs, { fstatSync, mkdtempSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -15,7 +16,7 @@ import { END_MS_MAX } from '../bucket/bucket-api.ts'
 import { PART_BYTES } from '../bucket/part-buffers.ts'
 import { type ObjectSource, ObjectSourceError, type ObjectStore, ObjectStoreError } from '../object-store.ts'
 import { REST_BYTES_MAX, serveUploads, ThreadedUploads } from './threaded-uploads.ts'
-import type { UploadStart } from './upload-messages.ts'
+import type { UploadRequest, UploadResponse, UploadStart } from './upload-messages.ts'
 
 const BYTES = PART_BYTES + 1
 const CONTENT = Buffer.alloc(BYTES + 100, 'a segment, ')
@@ -40,6 +41,10 @@ function fixture(t: TestContext, { put, canStart = true }: { put?: ObjectStore['
   const thread = {
     starts: 0,
     hasExited: false,
+    keepsProcess: false,
+    requests: [] as UploadRequest['kind'][],
+    receive: (_request: UploadRequest) => {},
+    respond: (_response: UploadResponse) => {},
     fail: (_error: Error) => {},
     timeOut: () => {},
     exit: async (): Promise<void> => {},
@@ -59,12 +64,17 @@ function fixture(t: TestContext, { put, canStart = true }: { put?: ObjectStore['
       thread.fail = onFailure
       const host = { data: null, post: onMessage, onMessage: (_message: unknown) => {} }
       serveUploads(host, Promise.resolve(put === undefined ? inThread : { put }))
+      thread.receive = host.onMessage
+      thread.respond = onMessage
       return {
         post: (message) => {
+          thread.requests.push((message as UploadRequest).kind)
           started.resolve(message as UploadStart)
           host.onMessage(message)
         },
-        keepProcess() {},
+        keepProcess() {
+          thread.keepsProcess = true
+        },
         async [Symbol.asyncDispose]() {
           await thread.exit()
           thread.hasExited = true
@@ -113,7 +123,16 @@ test('one thread uploads the start of each large file with the rest of its sourc
   assert.deepEqual([await keysOf(inThread), await keysOf(onLoop), thread.starts], [['a', 'b'], [], 1])
   assert.equal(isOpen((await started).descriptor), false)
   await store[Symbol.asyncDispose]()
-  assert.equal(thread.hasExited, true)
+  assert.deepEqual([thread.keepsProcess, thread.hasExited, thread.requests], [true, true, ['start', 'start']])
+})
+
+test('the thread gets large indexes, even if they take a while to read', async (t) => {
+  const read = Buffer.alloc(1024 * 1024)
+  const { store, sourceOf } = fixture(t, { put: async (_key, source) => `${await source.read(read, BYTES)}` })
+  const rest = Buffer.alloc(1024 * 1024, REST)
+  const source = sourceOf(BYTES, rest)
+  await store.put('a', { ...source, read: (into, at) => setImmediate().then(() => source.read(into, at)) })
+  assert.ok(read.equals(rest))
 })
 
 test('the thread reads any range of the object', async (t) => {
@@ -129,6 +148,18 @@ test('the thread reads any range of the object', async (t) => {
   await store.put('a', sourceOf())
   const end = CONTENT.toString('latin1', BYTES - 4, BYTES)
   assert.deepEqual(pieces, [`4 ${end}`, `4 ${end.slice(2)}it`, '4 its ', '4 inde'])
+})
+
+test('the thread reads only what is left of a truncated file, and does not continue with the rest', async (t) => {
+  const counts: number[] = []
+  const put: ObjectStore['put'] = async (_key, source) => {
+    for (const position of [BYTES - 6, BYTES - 2]) counts.push(await source.read(Buffer.alloc(8), position))
+    return 'v'
+  }
+  const { store, path, sourceOf } = fixture(t, { put })
+  truncateSync(path, BYTES - 2)
+  await store.put('a', sourceOf())
+  assert.deepEqual(counts, [4, 0])
 })
 
 type ReadArguments = [number, Uint8Array, number, number, number, (error: Error | null, count: number) => void]
@@ -178,6 +209,15 @@ test('small, conditional and other uploads, and all other calls, go to the store
   assert.deepEqual(await keysOf(onLoop), await keysOf(store))
 })
 
+test('the probe and the removal of uploads are those of the store itself', async (t) => {
+  const { store, onLoop } = fixture(t)
+  await store.probe()
+  const denied = () => Promise.reject(new ObjectStoreError('No access', 'denied'))
+  Object.assign(onLoop, { probe: denied, removeUploads: denied })
+  await assert.rejects(store.probe(), { failure: 'denied' })
+  await assert.rejects(store.removeUploads({ beganBeforeMs: 0 }), { failure: 'denied' })
+})
+
 test('the limit of the rest does not count the file', async (t) => {
   const { store, inThread, sourceOf } = fixture(t)
   await store.put('a', sourceOf(BYTES, Buffer.alloc(REST_BYTES_MAX)))
@@ -203,10 +243,22 @@ test('a file that was renamed or replaced is uploaded through its source', async
   const { store, onLoop, thread, path, sourceOf } = fixture(t)
   renameSync(path, `${path}.deleted`)
   await store.put('renamed', sourceOf())
-  writeFileSync(path, Buffer.alloc(BYTES))
+  writeFileSync(path, Buffer.alloc(CONTENT.length))
+  const opening = t.mock.method(fs, 'openSync')
   await store.put('replaced', sourceOf())
+  assert.equal(isOpen(opening.mock.calls[0]!.result!), false)
   await assertStored(onLoop, 'renamed')
   await assertStored(onLoop, 'replaced')
+  assert.equal(thread.starts, 0)
+})
+
+test('files are told apart by inode numbers that a double cannot hold', async (t) => {
+  const { store, thread, file, sourceOf } = fixture(t)
+  t.mock.method(fs, 'fstatSync', (descriptor: number, options?: { bigint?: boolean }) => {
+    const ino = 2n ** 60n + (descriptor === file.descriptor ? 0n : 1n)
+    return { dev: 1, ino: options?.bigint ? ino : Number(ino) }
+  })
+  await store.put('a', sourceOf())
   assert.equal(thread.starts, 0)
 })
 
@@ -229,6 +281,38 @@ test('an upload of the thread counts only if the store itself has the whole obje
     await assertStored(onLoop, key)
   }
   assert.equal(logger.lines.length, 2)
+  assert.match(JSON.stringify(logger.lines), /does not exist.*has stored 12 of/)
+})
+
+test('an abort reaches the upload in the thread, and the read that looks for its object', async (t) => {
+  for (const step of ['put', 'get']) {
+    const aborting = new AbortController()
+    const wereAborted: unknown[] = []
+    const abort = async ({ signal }: { signal?: AbortSignal } = {}): Promise<never> => {
+      aborting.abort(new Error('too late'))
+      wereAborted.push(signal?.aborted)
+      throw new Error('aborted')
+    }
+    const { store, onLoop, sourceOf } = fixture(
+      t,
+      step === 'put' ? { put: (_key, _source, options) => abort(options) } : {},
+    )
+    onLoop.get = (_key, range) => abort(range)
+    await assert.rejects(store.put('a', sourceOf(), { signal: aborting.signal }), /too late/)
+    assert.deepEqual(wereAborted, [true])
+  }
+})
+
+test('both sides forget an upload that has ended, and ignore a late message about it', async (t) => {
+  const signals: AbortSignal[] = []
+  const put: ObjectStore['put'] = async (_key, _source, options) => `${signals.push(options!.signal!)}`
+  const { store, thread, sourceOf, started } = fixture(t, { put })
+  const { signal } = new AbortController()
+  await store.put('a', sourceOf(), { signal })
+  const { id } = await started
+  thread.receive({ kind: 'abort', id })
+  thread.respond({ id, outcome: { version: 'late' } })
+  assert.deepEqual([signals[0]!.aborted, getEventListeners(signal, 'abort')], [false, []])
 })
 
 test('a truncated file is a failure of the source', async (t) => {
@@ -289,6 +373,21 @@ test('disposal aborts the uploads, and ends a thread that does not respond', asy
   thread.timeOut()
   await Promise.all([disposing, abandoned])
   assert.deepEqual([thread.hasExited, isOpen(descriptor)], [true, false])
+})
+
+test('disposal does not wait for a thread that cannot exit, whose descriptor stays open', async (t) => {
+  const { store, thread, sourceOf, started } = fixture(t, { put: () => deferred<string>().promise })
+  const mayExit = deferred<void>()
+  thread.exit = () => mayExit.promise
+  const abandoned = assert.rejects(store.put('a', sourceOf()), { failure: 'unavailable' })
+  const { descriptor } = await started
+  const disposing = store[Symbol.asyncDispose]()
+  thread.timeOut()
+  await disposing
+  assert.equal(isOpen(descriptor), true)
+  mayExit.resolve()
+  await abandoned
+  assert.equal(isOpen(descriptor), false)
 })
 
 test('disposal waits for the exit of a thread that has responded', async (t) => {
