@@ -44,6 +44,19 @@ test('stop sends SIGTERM, disposal sends SIGKILL, and a missing program is an er
   await assert.rejects(new Child(['./no-such-program']).exited, { code: 'ENOENT' })
 })
 
+test('a wait for a missing program rejects with the reason, so that the caller can continue', async () => {
+  for (const wait of [
+    (child: Child) => child.untilPrinted(/ready/),
+    (child: Child) => child.until('a port', () => false),
+  ]) {
+    const start = async (): Promise<void> => {
+      await using child = new Child(['./no-such-program'])
+      await wait(child)
+    }
+    await assert.rejects(start, { code: 'ENOENT' })
+  }
+})
+
 test('a child that is not disposed ends with its parent', async () => {
   const program = `
     const { Child } = await import('${import.meta.resolve('./child.ts')}')

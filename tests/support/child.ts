@@ -116,14 +116,15 @@ export class Child implements AsyncDisposable {
   }
 
   /** Like `waitUntil`, but also rejects if the process exits first. */
-  until(what: string, check: () => Checked | Promise<Checked>, options?: WaitOptions): Promise<void> {
+  async until(what: string, check: () => Checked | Promise<Checked>, options?: WaitOptions): Promise<void> {
+    if (!this.#hasStarted) await this.exited
     const checkRunning = async () => {
       const hadEnded = !running.has(this)
       const result = await check()
       if (result !== true && hadEnded) throw this.#failure(`exited during the wait for ${what}`)
       return result
     }
-    return waitUntil(what, checkRunning, options)
+    await waitUntil(what, checkRunning, options)
   }
 
   signal(name: NodeJS.Signals): void {
@@ -147,11 +148,12 @@ export class Child implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.kill()
+    if (this.#hasStarted) await this.kill()
   }
 
   /** Resolves with the first result of `find` that is not null, or with null once the output has ended. A timeout kills the process. */
-  protected watchOutput<T>(what: string, find: () => T | null): Promise<T | null> {
+  protected async watchOutput<T>(what: string, find: () => T | null): Promise<T | null> {
+    if (!this.#hasStarted) await this.exited
     const watch = async (): Promise<T | null> => {
       while (find() === null && running.has(this)) await this.#changes.wait()
       return find()
@@ -160,7 +162,12 @@ export class Child implements AsyncDisposable {
       this.signal('SIGKILL')
       throw this.#failure(`did not print ${what} within ${HANG_MS} ms`)
     }
-    return withTimeout(watch, { timers: systemTimers, timeoutMs: HANG_MS, onTimeout })
+    return await withTimeout(watch, { timers: systemTimers, timeoutMs: HANG_MS, onTimeout })
+  }
+
+  /** If this is false, `exited` rejects with the reason. */
+  get #hasStarted(): boolean {
+    return this.#process.pid !== undefined
   }
 
   #collector(stream: 'output' | 'errors'): (text: string) => void {

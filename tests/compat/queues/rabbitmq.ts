@@ -8,6 +8,7 @@ import { Child } from '../../support/child.ts'
 import { installedModule } from '../../support/installed-module.ts'
 import { reservePorts } from '../../support/ports.ts'
 import { run } from '../../support/processes.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import type { JobQueue, QueueServer } from './job-queue.ts'
 import { TAKEN_MAX } from './kafka-queue.ts'
 
@@ -72,7 +73,8 @@ export async function startRabbitMq(directory: string, type: QueueType): Promise
     pid: child.pid,
     queue: (name) => rabbitQueue({ amqp, url }, name, type),
     async [Symbol.asyncDispose]() {
-      await child.stop()
+      child.signal('SIGTERM')
+      await waitUntil('RabbitMQ to stop', () => !child.isRunning)
       // Erlang's port mapper keeps running after its last node has exited.
       await run('epmd', ['-port', String(epmdPort), '-kill'])
     },
