@@ -24,6 +24,10 @@ const CASES: readonly (readonly [rule: string, readonly Partial<LogDirectory>[],
   ['a cordoned broker takes no replica', [{ isCordoned: true }], NO_CAPACITY],
   ['a broker whose directories have failed has no room', [FAILED], 0],
   ['a broker that reports no sizes has no limit', [UNSIZED], undefined],
+  ['a directory needs both sizes to count', [{ usableBytes: -1 }, { totalBytes: -1 }], undefined],
+  ['a failed directory does not count, even with sizes', [{}, { error: FAILED.error, usableBytes: 20 }], 40],
+  ['a full disk has no room', [{ usableBytes: 0 }], 0],
+  ['a broker with a failed and an unsized directory has no limit', [FAILED, UNSIZED], undefined],
 ]
 
 for (const [rule, directories, expected] of CASES) {
