@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ProtocolError } from '@ottla/protocol'
-import { blameOf } from './blame.ts'
+import { blameOf, isUnrecoverable } from './blame.ts'
 import * as errors from './errors.ts'
 
 test('only errors that a record or a job causes are classified as record errors', () => {
@@ -43,4 +43,13 @@ test('classifies a delivery timeout as an environment error if the topic does no
   const blameWith = (cause: Error) => blameOf(new errors.DeliveryTimeoutError('late', { cause }))
   assert.equal(blameWith(new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION')), 'environment')
   assert.equal(blameWith(new ProtocolError('NOT_LEADER_OR_FOLLOWER')), 'transient')
+})
+
+test('only an UnrecoverableError ends the attempts, also that of another package', () => {
+  class Renamed extends errors.UnrecoverableError {
+    override readonly name = 'Renamed' as never
+  }
+  const name = 'UnrecoverableError'
+  const thrown = [new Renamed('why'), Object.assign(new Error('why'), { name }), new Error(name), { name }, null]
+  assert.deepEqual(thrown.map(isUnrecoverable), [true, true, false, false, false])
 })

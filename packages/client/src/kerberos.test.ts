@@ -2,8 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FAKE_REALM, FakeKerberos } from '@ottla/base/testing/fake-kerberos.ts'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { errorCode } from '@ottla/protocol'
+import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
+import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
+import { openClient } from './client.ts'
 import { AuthenticationError, ConnectionClosedError } from './errors.ts'
 import { checkKerberos, type KerberosOptions, KerberosSasl } from './kerberos.ts'
+import { fakeCluster } from './testing/fake-broker.ts'
 
 test('the options name a keytab with its principal, or a ticket cache', () => {
   for (const options of [
@@ -49,4 +54,49 @@ test('an outage of the KDC is retriable, an unknown principal is not, and the br
   await sasl[Symbol.asyncDispose]()
   await new KerberosSasl({}, ports)[Symbol.asyncDispose]()
   assert.equal(kerberos.openCount, 0)
+})
+
+test('a client rejects invalid Kerberos options, a second mechanism, and GSSAPI with a password', async () => {
+  const { time, broker, ports } = await fakeCluster()
+  broker.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['GSSAPI'] }))
+  const password = { mechanism: 'PLAIN', username: 'ann', password: 'secret' }
+  for (const [options, message] of [
+    [{ kerberos: { keytab: 'k' } }, /a keytab needs a principal/],
+    [{ kerberos: {}, sasl: password }, /both kerberos and another mechanism/],
+    [{ kerberos: {}, customSasl: { mechanism: 'OWN', authenticate() {} } }, /both kerberos and another mechanism/],
+    [{ sasl: { ...password, mechanism: 'gssapi' } }, /use the option kerberos instead of sasl/],
+  ] as const)
+    await assert.rejects(time.until(openClient({ bootstrap: 'broker:9092', ports, ...(options as object) })), message)
+})
+
+test('a client presents its ticket to the broker', async () => {
+  const { time, broker, ports } = await fakeCluster()
+  const kerberos = new FakeKerberos(time)
+  for (const principal of ['ann', `kafka/broker@${FAKE_REALM}`]) kerberos.keys.set(principal, 1)
+  broker.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['GSSAPI'] }))
+  broker.on(SaslAuthenticate, ({ authBytes }) => {
+    const errorMessage = `Rejected ${/"client":"(\w+)"/.exec(String(authBytes))?.[1]}`
+    return { errorCode: errorCode('SASL_AUTHENTICATION_FAILED'), errorMessage, authBytes, sessionLifetimeMs: 0 }
+  })
+  const options = { kerberos: { principal: 'ann' }, ports: { ...ports, openGssapi: async () => kerberos.open() } }
+  await assert.rejects(time.until(openClient({ bootstrap: 'broker:9092', ...options })), /Rejected ann/)
+  assert.equal(kerberos.openCount, 0)
+})
+
+test('a lost connection keeps the ticket, and a rejection replaces it', async () => {
+  for (const [error, ticketCount] of [
+    [new ConnectionClosedError('Lost'), 1],
+    [new AuthenticationError('Rejected'), 2],
+  ] as const) {
+    const time = new FakeTime()
+    const kerberos = new FakeKerberos(time)
+    for (const principal of ['ann', `kafka/a@${FAKE_REALM}`]) kerberos.keys.set(principal, 1)
+    const ports = { clock: time, timers: time, openGssapi: async () => kerberos.open() }
+    await using sasl = new KerberosSasl({ principal: 'ann' }, ports)
+    const attempt = async () =>
+      await sasl.authenticate({ host: 'a', port: 1, send: () => Promise.reject(error) } as never)
+    await assert.rejects(attempt, error)
+    await assert.rejects(attempt, error)
+    assert.equal(kerberos.calls.filter((name) => name === 'fetchTicket').length, ticketCount)
+  }
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { listOffsets } from './offsets.ts'
@@ -32,3 +33,19 @@ test('looking up a timestamp before the Unix epoch returns the first offset rath
   await settled(time, listOffsets(client, [{ topic: 't', partition: 0, at: { timestampMs: -1 } }]))
   assert.deepEqual(requested, [0])
 })
+
+for (const [error, timeoutMs, requests] of [
+  ['LEADER_NOT_AVAILABLE', 0, 1],
+  ['LEADER_NOT_AVAILABLE', 1, 2],
+  ['TOPIC_AUTHORIZATION_FAILED', 30_000, 1],
+] as const) {
+  test(`an offset lookup with a timeout of ${timeoutMs} ms rejects with ${error} after attempt ${requests}`, async () => {
+    const { time, broker, open } = await fakeCluster()
+    broker.on(ListOffsets, () => ({
+      topics: [{ name: 't', partitions: [{ partitionIndex: 0, errorCode: errorCode(error) }] }],
+    }))
+    const lookup = listOffsets(await open(), [{ topic: 't', partition: 0, at: 'end' }], { timeoutMs })
+    await assert.rejects(settled(time, lookup, 5_000), { error })
+    assert.equal(broker.count(ListOffsets), requests)
+  })
+}

@@ -120,3 +120,9 @@ test('an error names at most three fields with the invalid value, and none withi
   for (const invalid of [null, true, undefined])
     assert.match(messageOf(invalid), new RegExp(`^RangeError: Invalid value in CreateTopics: .*, not ${invalid}$`))
 })
+
+test('a null among the fields does not hide the one that cannot be sent', () => {
+  const error = new EncodeError('Cannot encode')
+  const named = withFieldName(error, { api: CreateTopics, value: { topics: null, timeoutMs: 5n } })
+  assert.match(String(named), /^RangeError: Invalid timeoutMs in CreateTopics/)
+})

@@ -40,3 +40,9 @@ test('mirror partitions that no broker reports are listed with an unknown lag', 
     ],
   )
 })
+
+test('if every partition has a leader, no settings are requested', async () => {
+  const { time, open } = await fakeCluster()
+  const topics = [{ name: 'healthy', partitions: [{ partition: 0, leader: 1 }] }]
+  assert.deepEqual(await settled(time, withUnreportedMirrors(await open(), { reported: [], topics }, {})), [])
+})

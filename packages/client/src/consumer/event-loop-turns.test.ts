@@ -111,3 +111,17 @@ test('a handler that asks for a renewal waits for it once, with or without a sta
   time.endOfTurn(() => state.events.push('turn'))
   assert.deepEqual(await time.until(share.renew().then(() => [...state.events])), ['turn'])
 })
+
+test('a handler that blocks after a long chain of promises still gets a turn before the next one starts', async () => {
+  const { time, share } = shareOf({ hasRenewals: false })
+  const events: string[] = []
+  const handle = async (name: string): Promise<void> => {
+    await share.nextInLine()
+    for (let step = 0; step < 50; step++) await Promise.resolve()
+    events.push(name)
+    time.stall(30)
+    time.endOfTurn(() => events.push('turn'))
+  }
+  await time.until(Promise.all(['a', 'b', 'c'].map(handle)))
+  assert.deepEqual(events.slice(0, 5), ['a', 'turn', 'b', 'turn', 'c'])
+})

@@ -252,3 +252,12 @@ test('sendOffsets(consumer) without explicit offsets is rejected if it is called
   assert.equal(id.offsets.get('g 0'), END)
   await settled(time, Promise.all([consumer.leave(), reading]), 1000)
 })
+
+test('a consumer knows whether the calling code is one of its handlers', async () => {
+  const { time, join } = await classicFixture()
+  const consumer = await join()
+  const inside = new Set<boolean>()
+  void consumer.forEach(() => void inside.add(consumer.isInHandler))
+  await time.run(100)
+  assert.deepEqual([[...inside], consumer.isInHandler], [[true], false])
+})

@@ -4,9 +4,10 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { type ErrorName, errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { readRecords } from '@ottla/protocol/records'
 import { DeliveryTimeoutError } from '../errors.ts'
-import { FakeLog, fakeCluster, settled, TOPIC_ID } from '../testing/fake-broker.ts'
+import { FakeLog, fakeCluster, metadataResponse, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { Producer } from './producer.ts'
 import type { ProducerOptions } from './producer-options.ts'
 import { RejectedBatchError } from './rejection.ts'
@@ -204,4 +205,37 @@ test('a single attempt ends when the leader cannot be connected to', async () =>
   network.crash('broker')
   await time.run(10)
   assert.ok((await outcomes(sendEach(['a']), 1000))[0] instanceof DeliveryTimeoutError)
+})
+
+test('a single attempt ends only for the partition that has no leader', async () => {
+  const { time, broker, open } = await fakeCluster({ partitions: 2 })
+  const metadata = metadataResponse({ names: ['t'], partitions: 2 })
+  metadata.topics[0]!.partitions[1]!.leaderId = -1
+  broker.on(Metadata, () => metadata)
+  broker.on(Produce, () => ({
+    responses: [{ name: 't', topicId: TOPIC_ID, partitionResponses: [{ index: 0, errorCode: 0, baseOffset: 0 }] }],
+  }))
+  const producer = new Producer(await open(), { isSingleAttempt: true, lingerMs: 0 })
+  const sends = [0, 1].map((partition) => producer.send('t', { partition, value: 'v' }))
+  const outcomes = await settled(time, Promise.allSettled(sends), 1000)
+  assert.deepEqual(
+    outcomes.map(({ status }) => status),
+    ['fulfilled', 'rejected'],
+  )
+})
+
+test('an atomic call is sent and times out like any other', async () => {
+  const { broker, sendAtomic, outcomes } = await fixture({ deliveryTimeoutMs: 40_000 })
+  assert.deepEqual(await outcomes([sendAtomic(['a', 'b'])], 100), [1])
+  broker.hang()
+  assert.ok((await outcomes([sendAtomic(['c', 'd'])], 45_000))[0] instanceof DeliveryTimeoutError)
+})
+
+test('the batches after a large atomic call keep to their size limit', async () => {
+  const { sendAtomic, sendEach, outcomes, broker } = await fixture({ batchBytesMax: 300 })
+  const values = Array<string>(10).fill('x'.repeat(100))
+  await outcomes([sendAtomic(values)])
+  const before = broker.count(Produce)
+  await outcomes(sendEach(values))
+  assert.equal(broker.count(Produce) - before, 5)
 })

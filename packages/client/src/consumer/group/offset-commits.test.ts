@@ -144,6 +144,11 @@ const CASES: readonly (readonly [string, Setup, readonly string[]])[] = [
     { commits: [[at(5)], [at(8)], [at(9)]] },
     [SENT, 'stored 5', 'done at 0', 'send 9 as 3 at 0', 'stored 8', 'stored 9', 'done at 0', 'done at 0'],
   ],
+  [
+    'commits that shared a request are not sent again after the member was removed',
+    { commits: [[at(5)], [at(8)], [at(9)]], answers: ['NONE', 'UNKNOWN_MEMBER_ID'] },
+    [SENT, 'stored 5', 'done at 0', 'send 9 as 3 at 0', 'UNKNOWN_MEMBER_ID at 0', 'UNKNOWN_MEMBER_ID at 0'],
+  ],
   ...(['OFFSET_METADATA_TOO_LARGE', 'UNKNOWN_TOPIC_OR_PARTITION'] as const).map(
     (error) =>
       [
@@ -206,6 +211,15 @@ test('the signal ends the wait for a response', async () => {
   const stopping = new AbortController()
   const { log } = await run({ signal: stopping.signal, answers: [after(() => stopping.abort(), null)] })
   assert.deepEqual(log, [SENT, 'AbortError at 0'])
+})
+
+test('a commit does not join a request that was already sent', async () => {
+  const commitLate = (member: Member) => member.commits.commit([at(9)], { onStored: () => {} })
+  const { log } = await run({ commits: [[at(5)], [at(8)]], answers: ['NONE', after(commitLate, 'NONE')] })
+  assert.deepEqual(
+    log.filter((event) => event.startsWith('send')),
+    [SENT, 'send 8 as 3 at 0', 'send 9 as 3 at 0'],
+  )
 })
 
 test('underWay resolves when the last commit has ended, even with a failure', async () => {

@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
+import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
+import { classicFixture, END, nextFixture, partitionsOf } from '../../testing/group-fixture.ts'
+import { JOIN_QUIET_MS } from './predecessor.ts'
+
+test('the rebalance timeout is the processing timeout, but gives a classic member two heartbeats within its session', async () => {
+  for (const [fixture, options, expected] of [
+    [nextFixture, { processingTimeoutMs: 1_000 }, 1_000],
+    [classicFixture, { processingTimeoutMs: 1_000, heartbeatIntervalMs: 2_000 }, 4_000],
+    [classicFixture, { processingTimeoutMs: 1_000, heartbeatIntervalMs: 4_000, sessionTimeoutMs: 6_000 }, 6_000],
+    [classicFixture, { processingTimeoutMs: 90_000 }, 90_000],
+    [classicFixture, { rebalanceTimeoutMs: 500 }, 500],
+  ] as const) {
+    const { broker, join } = await fixture()
+    await join(options)
+    const { value } = broker.requests.find(
+      ({ name }) => name === JoinGroup.name || name === ConsumerGroupHeartbeat.name,
+    )!
+    assert.equal((value as { rebalanceTimeoutMs: number }).rebalanceTimeoutMs, expected)
+  }
+})
+
+test('a slow join is reported for a new member, but not in a later rebalance', async (t) => {
+  for (const [isNew, warningCount] of [
+    [true, 1],
+    [false, 0],
+  ] as const) {
+    const { time, broker, client, script, join } = await classicFixture()
+    const warn = t.mock.method(client.events, 'warn', () => {})
+    if (!isNew) await join()
+    broker.on(JoinGroup, () => null)
+    script.heartbeat = 'REBALANCE_IN_PROGRESS'
+    if (isNew) void join().catch(() => {})
+    await time.run(2 * JOIN_QUIET_MS)
+    assert.equal(warn.mock.callCount(), warningCount)
+  }
+})
+
+for (const [between, count, outcome] of [
+  [[0], END, 'keeps its progress in a lost partition that it gets back at once'],
+  [[1], 2 * END, 'forgets its progress in a lost partition that another member had in between'],
+] as const) {
+  test(`a member ${outcome}`, async () => {
+    const { time, script, join } = await classicFixture()
+    script.assigned = partitionsOf(0)
+    const consumer = await join({ onLost: undefined as never, autoCommit: { everyMs: 600_000 } })
+    let handled = 0
+    void consumer.forEach(({ partition }) => void (partition === 0 && handled++))
+    await time.run(100)
+    time.stall(60_000)
+    for (const [heartbeat, assigned] of [
+      ['UNKNOWN_MEMBER_ID', between],
+      ['REBALANCE_IN_PROGRESS', [0, 1]],
+    ] as const) {
+      Object.assign(script, { heartbeat, assigned: partitionsOf(...assigned) })
+      await time.run(10_000)
+    }
+    assert.equal(handled, count)
+  })
+}
