@@ -1,65 +1,10 @@
 /** Tests commands whose outcome depends on a cluster of three machines, in fake time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base'
-import { MemoryDisk } from '@ottla/base/disk'
-import { MemoryNetwork } from '@ottla/base/network'
-import { FakeTime } from '@ottla/base/testing/fake-time.ts'
-import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
-import { Broker } from '@ottla/broker'
-import { loadedApis } from '@ottla/broker/testing/loaded-apis.ts'
 import { openClient } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { MemoryStore, StoreView } from '@ottla/metadata/memory'
-import { runInMemory } from './testing/cli-fixture.ts'
-
-/** Commands are bootstrapped at broker 1. */
-async function threeMachines() {
-  await loadedApis()
-  const [time, store, files] = [new FakeTime(), new MemoryStore(), new MemoryDisk()]
-  const network = new MemoryNetwork({ timers: time })
-  const brokers = new Map<number, Broker>()
-  let starts = 0
-  /** Starts a broker with an empty disk. */
-  const start = async (id: number) => {
-    const host = id === 1 ? 'own' : `host-${id}`
-    const ports = {
-      clock: time,
-      timers: time,
-      random: seededRandom(++starts),
-      logger: new MemoryLogger(),
-      network: network.join(host),
-      bootId: () => host,
-      openStore: async () => new StoreView(store),
-    }
-    const settings = { 'node.id': `${id}` }
-    brokers.set(id, await time.until(Broker.start({ storage: 'memory', host, port: 9092, settings, ports })))
-  }
-  const stop = (id: number) => time.until(brokers.get(id)![Symbol.asyncDispose]())
-  for (const id of [1, 2, 3]) await start(id)
-  const run = (line: string) => runInMemory({ time, network }, line.split(' '), files)
-  const ottla = async (line: string) => {
-    const { code, text } = await run(line)
-    assert.equal(code, 0, text)
-    return text
-  }
-  return {
-    time,
-    network,
-    start,
-    stop,
-    run,
-    ottla,
-    apply(topics: string) {
-      files.replaceFile('/cluster.yaml', Buffer.from(`topics: [${topics}]`))
-      return ottla('apply /cluster.yaml --prune settings --execute')
-    },
-    async [Symbol.asyncDispose]() {
-      for (const id of brokers.keys()) await stop(id)
-    },
-  }
-}
+import { threeMachines } from './testing/three-machines.ts'
 
 for (const [what, topic] of [
   ['the min.insync.replicas that the cluster has added', '{ name: orders }'],
@@ -113,6 +58,7 @@ test('balancing spreads the busy partitions that one broker leads, and copies no
   isOver = true
   await time.until(Promise.all(writing))
   assert.match(text, /TRAFFIC +AFTER +REQUESTS +AFTER\n +1 .* (29|30)\/s +10\/s\n/)
+  assert.match(text, /\n +1 .* 2\d\d[.\d]* KiB\/s +9\d[.\d]* KiB\/s /)
   assert.match(text, /moves, 0 B to copy/)
   const now = await leaders()
   assert.deepEqual(hot.map((partition) => now[partition]!.leader).sort(), [1, 2, 3])

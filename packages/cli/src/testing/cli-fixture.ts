@@ -57,9 +57,16 @@ export async function run(args: readonly string[], files: Readonly<Record<string
   return { code, out: Buffer.concat(out).toString(), err: err.join('') }
 }
 
+interface InMemory {
+  readonly time: FakeTime
+  readonly network: MemoryNetwork
+  /** Interrupts the command. */
+  readonly signal?: AbortSignal
+}
+
 /** Runs a command against the broker named `own` on an in-memory network. `text` contains both output streams. */
 export async function runInMemory(
-  { time, network }: { readonly time: FakeTime; readonly network: MemoryNetwork },
+  { time, network, signal = new AbortController().signal }: InMemory,
   args: readonly string[],
   disk = new MemoryDisk(),
 ): Promise<{ code: number; text: string }> {
@@ -73,7 +80,7 @@ export async function runInMemory(
     streams: fakeStreams({ write, writeError: write, wholeFile: async (path) => disk.readFile(path) }),
     clock: time,
     disk,
-    signal: new AbortController().signal,
+    signal,
     openClient: (bootstrap: string) => openClient({ bootstrap, ports }),
   }
   const code = await time.until(runCommand([...args, '--bootstrap', 'own:9092'], context))

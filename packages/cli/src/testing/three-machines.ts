@@ -1,0 +1,65 @@
+/** A cluster of three machines in fake time, and a command line for it. */
+import assert from 'node:assert/strict'
+import { seededRandom } from '@ottla/base'
+import { MemoryDisk } from '@ottla/base/disk'
+import { MemoryNetwork } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { Broker } from '@ottla/broker'
+import { loadedApis } from '@ottla/broker/testing/loaded-apis.ts'
+import { MemoryStore, StoreView } from '@ottla/metadata/memory'
+import { runInMemory } from './cli-fixture.ts'
+
+/** Commands are bootstrapped at broker 1. */
+export async function threeMachines() {
+  await loadedApis()
+  const [time, store, files] = [new FakeTime(), new MemoryStore(), new MemoryDisk()]
+  const network = new MemoryNetwork({ timers: time })
+  const brokers = new Map<number, Broker>()
+  let starts = 0
+  /** Starts a broker with an empty disk. */
+  const start = async (id: number) => {
+    const host = id === 1 ? 'own' : `host-${id}`
+    const ports = {
+      clock: time,
+      timers: time,
+      random: seededRandom(++starts),
+      logger: new MemoryLogger(),
+      network: network.join(host),
+      bootId: () => host,
+      openStore: async () => new StoreView(store),
+    }
+    const settings = { 'node.id': `${id}` }
+    brokers.set(id, await time.until(Broker.start({ storage: 'memory', host, port: 9092, settings, ports })))
+  }
+  const stop = (id: number) => time.until(brokers.get(id)![Symbol.asyncDispose]())
+  for (const id of [1, 2, 3]) await start(id)
+  const run = (line: string) => runInMemory({ time, network }, line.split(' '), files)
+  const ottla = async (line: string) => {
+    const { code, text } = await run(line)
+    assert.equal(code, 0, text)
+    return text
+  }
+  return {
+    time,
+    network,
+    files,
+    start,
+    stop,
+    run,
+    ottla,
+    /** Runs a command, and interrupts it after this time. */
+    runFor(forMs: number, line: string) {
+      const interrupting = new AbortController()
+      time.after(forMs, () => interrupting.abort())
+      return runInMemory({ time, network, signal: interrupting.signal }, line.split(' '), files)
+    },
+    apply(topics: string) {
+      files.replaceFile('/cluster.yaml', Buffer.from(`topics: [${topics}]`))
+      return ottla('apply /cluster.yaml --prune settings --execute')
+    },
+    async [Symbol.asyncDispose]() {
+      for (const id of brokers.keys()) await stop(id)
+    },
+  }
+}
