@@ -83,7 +83,7 @@ for (const [rule, before, found, remaining] of [
   ],
   [
     'rates and entries',
-    { ...RATED, leaders: '0:1,10:11', followers: '0:2' },
+    { ...RATED, leaders: '0:1, 10:11', followers: '0:2' },
     { bytesPerSecond: 500, isPermanent: false, isRemovable: true },
     {},
   ],

@@ -1,7 +1,7 @@
 /** Single decisions of the policy, to the millisecond. policy.test.ts runs it for days. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { RunningReassignment } from '@ottla/client/admin'
+import type { LogDirectory, RunningReassignment } from '@ottla/client/admin'
 import type { BalancedBroker, BalancedPartition } from '../cluster-state.ts'
 import { NO_CAPACITY } from '../snapshot.ts'
 import { type Decision, Policy } from './policy.ts'
@@ -31,6 +31,7 @@ interface Cluster {
   /** A letter for the rack of each broker from 1 on, running or not. */
   readonly racks?: string
   readonly bytesIn?: readonly number[]
+  readonly directories?: readonly LogDirectory[]
   readonly settings?: Partial<BalancerSettings>
 }
 
@@ -61,6 +62,7 @@ function policyOf(first: Cluster) {
       isOwn = true,
       racks = '',
       bytesIn = [],
+      directories = [],
       settings,
     } = { ...first, ...changes }
     const moving = running.map(reassignmentOf)
@@ -88,7 +90,7 @@ function policyOf(first: Cluster) {
         snapshot: {
           state,
           running: moving,
-          directories: [],
+          directories,
           racks: new Map(Array.from(racks, (rack, index) => [index + 1, rack])),
         },
         traffic,
@@ -220,6 +222,36 @@ test('a move is cancelled if it waits for a failed broker, or copies to one that
     })
     at(0)
     assert.equal(at(nowMs).cancel.length, isCancelled ? 1 : 0, `${move} ${freeBytes}`)
+  }
+})
+
+test('a cancelled move does not count as the day’s copy of its partition', () => {
+  const { at } = planned(UNEVEN)
+  assert.equal(textOf(at(21_000).start), '0:2')
+  assert.equal(at(22_000, { rows: ['2', '1'], running: ['0:1>2'], of: { 2: { freeBytes: 0 } } }).cancel.length, 1)
+  assert.equal(textOf(at(23_000).status.next), '0:2')
+})
+
+test('a full disk is relieved only five minutes after a replica has left it, also by a move of an earlier run', () => {
+  const directoryOf = (nodeId: number, usableBytes: number): LogDirectory => {
+    const replica = { topic: 't', partition: 0, sizeBytes: GB, offsetLag: 0, isFuture: false }
+    return {
+      nodeId,
+      path: '/data',
+      error: null,
+      isCordoned: false,
+      totalBytes: 10 * GB,
+      usableBytes,
+      replicas: [replica],
+    }
+  }
+  for (const [nowMs, next] of [
+    [5 * MINUTE_MS - 1, ''],
+    [5 * MINUTE_MS, '0:2'],
+  ] as const) {
+    const at = policyOf({ brokers: '12', rows: ['1', '2'], directories: [directoryOf(1, GB), directoryOf(2, 9 * GB)] })
+    at(0, { running: ['1:1>2'] })
+    assert.equal(textOf(at(nowMs).status.next), next)
   }
 })
 
