@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { GssapiError } from '@ottla/base/gssapi'
 import { FAKE_REALM, FakeKerberos } from '@ottla/base/testing/fake-kerberos.ts'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { errorCode } from '@ottla/protocol'
@@ -46,7 +47,9 @@ test('an outage of the KDC is retriable, an unknown principal is not, and the br
   assert.ok(unknown instanceof AuthenticationError)
   assert.match(unknown.message, /to a:1 as "ann": not found/)
   kerberos.kdc = 'stopped'
-  assert.ok((await failure()) instanceof ConnectionClosedError)
+  const outage = await failure()
+  assert.ok(outage instanceof ConnectionClosedError)
+  assert.ok(unknown.cause instanceof GssapiError && outage.cause instanceof GssapiError)
   kerberos.kdc = 'running'
   for (const principal of ['ann', `kafka/a@${FAKE_REALM}`]) kerberos.keys.set(principal, 1)
   assert.equal(await failure(), rejection)

@@ -21,6 +21,31 @@ test('the requests that explain many checks share one time limit', async () => {
   })
 })
 
+test('the search for a topic waits for it until the timeout', async () => {
+  const { time, broker, open } = await fakeCluster()
+  const client = await open()
+  const createdMs = time.monotonicMs() + 2_000
+  broker.on(Metadata, () => {
+    const error = time.monotonicMs() < createdMs ? 'UNKNOWN_TOPIC_OR_PARTITION' : 'NONE'
+    return metadataResponse({ names: ['t'], partitions: 1, error })
+  })
+  const find = (timeoutMs: number) => time.until(client.metadata.find('t', { timeoutMs, autoCreate: false }))
+  await assert.rejects(find(1_000), { error: 'UNKNOWN_TOPIC_OR_PARTITION' })
+  assert.equal((await find(1_500)).partitions.length, 1)
+})
+
+test('the timeout of a connection attempt runs on the clock that leaves out stalls', async () => {
+  const { ports, open } = await fakeCluster()
+  const { connect } = ports.network
+  const clocks = new Set<unknown>()
+  ports.network.connect = (options) => {
+    clocks.add(options.time)
+    return connect.call(ports.network, options)
+  }
+  const { activeTime } = await open()
+  assert.ok(clocks.size === 1 && clocks.has(activeTime))
+})
+
 test('a broker that has just been sent a request is not taken for unresponsive', async () => {
   const { time, network, broker, ports } = await fakeCluster()
   const other = await FakeBroker.start(network.join('other'), 9092)

@@ -80,7 +80,12 @@ test('a malformed query is rejected before it is sent', async () => {
     ...READ,
     ...one,
   }))
-  for (const query of [{ checks: READ }, { checks: [], groups: 'staff' }, ...checks.map((one) => ({ checks: [one] }))])
+  for (const query of [
+    undefined,
+    { checks: READ },
+    { checks: [], groups: 'staff' },
+    ...checks.map((one) => ({ checks: [one] })),
+  ])
     await assert.rejects(explain(query as never), { name: 'TypeError', message: /explainAccess expects/ })
   assert.deepEqual(requests, [])
 })

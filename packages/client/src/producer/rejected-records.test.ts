@@ -234,8 +234,8 @@ test('an atomic call is sent and times out like any other', async () => {
 test('the batches after a large atomic call keep to their size limit', async () => {
   const { sendAtomic, sendEach, outcomes, broker } = await fixture({ batchBytesMax: 300 })
   const values = Array<string>(10).fill('x'.repeat(100))
-  await outcomes([sendAtomic(values)])
-  const before = broker.count(Produce)
-  await outcomes(sendEach(values))
-  assert.equal(broker.count(Produce) - before, 5)
+  for (const round of [1, 2]) {
+    await outcomes([sendAtomic(values), ...sendEach(values)])
+    assert.equal(broker.count(Produce), 1 + round * 6)
+  }
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { classicFixture, END, nextFixture, partitionsOf } from '../../testing/group-fixture.ts'
@@ -60,3 +61,16 @@ for (const [between, count, outcome] of [
     assert.equal(handled, count)
   })
 }
+
+test('a classic member whose coordinator has moved looks it up, and keeps its generation', async () => {
+  const { time, broker, script, join, happened } = await classicFixture()
+  const consumer = await join({ autoCommit: false })
+  happened()
+  script.heartbeat = 'NOT_COORDINATOR'
+  broker.on(FindCoordinator, () => {
+    script.heartbeat = 'NONE'
+    return { coordinators: [{ key: 'g', nodeId: 1, host: 'broker', port: 9092, errorCode: 0 }] }
+  })
+  await time.run(60_000)
+  assert.deepEqual([happened(), consumer.isAssignmentCurrent], [[], true])
+})

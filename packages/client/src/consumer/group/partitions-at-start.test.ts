@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { fakeCluster, metadataResponse, settled, TOPIC_ID } from '../../testing/fake-broker.ts'
 import { PartitionsAtStart } from './partitions-at-start.ts'
@@ -22,4 +23,11 @@ test('partitions are not treated as newly created if their topic could not be de
   broker.on(Metadata, () => metadataResponse({ names: ['t'], partitions: 0, error: 'TOPIC_AUTHORIZATION_FAILED' }))
   const atStart = await settled(time, PartitionsAtStart.load(await open(), { topics: ['t'] }), 100)
   assert.notEqual(atStart.startOf(topicPartition(5), TOPIC_ID), 'beginning')
+})
+
+test('a leader that does not report its end offsets delays the join only briefly', async () => {
+  const { time, open, broker } = await fakeCluster()
+  broker.on(ListOffsets, () => null)
+  await settled(time, PartitionsAtStart.load(await open(), { topics: ['t'] }), 10_000)
+  assert.equal(broker.count(ListOffsets), 1)
 })
