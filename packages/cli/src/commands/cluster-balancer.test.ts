@@ -1,13 +1,13 @@
 /** Tests the commands that show and run the continuous balancer, in fake time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { BalancerStatus } from '@ottla/balance'
-import { FakeBroker, fakeCluster } from '@ottla/client/testing/fake-broker.ts'
-import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
+import { Balancer, type BalancerStatus } from '@ottla/balance'
+import { openClient } from '@ottla/client'
+import { Producer } from '@ottla/client/producer'
 import { DescribeBalancer } from '@ottla/protocol/apis/10040-describe-balancer.ts'
 import { EXIT_INTERRUPTED } from '../exit-codes.ts'
-import { run, runInMemory } from '../testing/cli-fixture.ts'
+import { run } from '../testing/cli-fixture.ts'
+import { INTERRUPT_MS, scriptedBroker } from '../testing/scripted-broker.ts'
 import { threeMachines } from '../testing/three-machines.ts'
 
 const CONTINUOUS = 'cluster balance --continuous --execute'
@@ -15,14 +15,10 @@ const IDLE = { state: 'idle', message: 'Even', running: [], next: [], pendingMov
 
 /** Runs a command against a broker with this status. Without one, the broker lacks the API, as Apache Kafka does. */
 async function runWith(status: BalancerStatus | null, line: string) {
-  const { time, network } = await fakeCluster()
-  const broker = await FakeBroker.start(network.join('own'), 9092)
-  const cluster = { errorCode: 0, clusterId: 'c', controllerId: 1 }
-  broker.on(Metadata, () => ({ ...cluster, brokers: [{ nodeId: 1, host: 'own', port: 9092 }], topics: [] }))
-  broker.on(DescribeCluster, () => ({ ...cluster, brokers: [{ brokerId: 1, host: 'own', port: 9092 }] }))
+  const { broker, run } = await scriptedBroker()
   if (status !== null)
     broker.on(DescribeBalancer, () => ({ errorCode: 0, status: Buffer.from(JSON.stringify(status)) }))
-  return await runInMemory({ time, network }, line.split(' '))
+  return await run(line)
 }
 
 test('the status lists the running and the next moves, if there are any', async () => {
@@ -51,6 +47,27 @@ test('a cluster without a balancer has no status, and one with a balancer refuse
     assert.equal(code, 1)
     assert.match(text, message)
   }
+})
+
+test('an interruption ends the wait for the status', async () => {
+  for (const line of ['cluster balancer', CONTINUOUS]) {
+    const { broker, run } = await scriptedBroker()
+    broker.on(DescribeBalancer, () => null)
+    const { code, tookMs } = await run(line)
+    assert.deepEqual([code, tookMs], [EXIT_INTERRUPTED, INTERRUPT_MS])
+  }
+})
+
+test('steps have the default settings and their pauses, and a status that differs only in numbers is shown once', async (t) => {
+  const messages = ['5% of 9 MiB in 20 s', '10% of 1.5 MiB in 9 s', 'Broker 1', 'Broker 2']
+  const step = t.mock.method(Balancer.prototype, 'step', async () => {
+    return { status: { ...IDLE, message: messages.shift()! }, started: [], pauseMs: 3_000 }
+  })
+  const { text, tookMs } = await runWith(null, CONTINUOUS)
+  assert.deepEqual(text.match(/(?<=^The balancer is idle\. ).*/gm), ['5% of 9 MiB in 20 s', 'Broker 1', 'Broker 2'])
+  assert.deepEqual([tookMs, step.mock.callCount()], [INTERRUPT_MS, 4])
+  const defaults = { brokerFailureMs: 900_000, bytesPerSecond: 50 * 2 ** 20, excludedTopics: [], excludedBrokers: [] }
+  assert.deepEqual(step.mock.calls[0]!.arguments[0], { isEnabled: true, ...defaults })
 })
 
 test('options that contradict --continuous are usage errors', async () => {
@@ -107,4 +124,26 @@ test('a drained broker is cordoned if the cluster has a balancer, and the comman
   const text = await cluster.ottla('cluster drain 3 --execute')
   assert.match(text, /Cordoned broker 3, .* alter 3 --unset cordoned\.log\.dirs\n/)
   assert.doesNotMatch(text, /TRAFFIC/)
+})
+
+test('a drain keeps to its throttle, and an interrupted one says how to continue with it', async () => {
+  await using cluster = await threeMachines()
+  const { time, network } = cluster
+  await cluster.ottla('topic create t -p 3 -r 1')
+  const ports = { clock: time, timers: time, network: network.join('application') }
+  const fill = async (): Promise<void> => {
+    await using client = await openClient({ bootstrap: 'own:9092', ports })
+    await using producer = new Producer(client)
+    for (let count = 0; count < 15; count++)
+      await producer.send('t', { partition: count % 3, value: Buffer.alloc(600_000) })
+  }
+  await time.until(fill())
+  const { text } = await cluster.runFor(20_000, 'cluster drain 3 --execute --throttle 1000')
+  assert.match(text, /0 of 1 moves are done.* their throttle is still set.* --throttle 1000\n/)
+})
+
+test('the plan shows the rack of each broker', async () => {
+  await using cluster = await threeMachines()
+  await cluster.start(4, { 'broker.rack': 'east' })
+  assert.match(await cluster.ottla('cluster balance'), /\n +4 +east /)
 })

@@ -1,6 +1,11 @@
-/** Tests `ottla cluster reassign` and `moves` on three machines, in fake time. A move to a stopped broker stays in progress. */
+/** Tests `ottla cluster reassign` and `moves` in fake time. A move to a stopped broker stays in progress. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
+import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-partition-reassignments.ts'
+import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'
+import { EXIT_INTERRUPTED } from '../exit-codes.ts'
+import { INTERRUPT_MS, scriptedBroker } from '../testing/scripted-broker.ts'
 import { threeMachines } from '../testing/three-machines.ts'
 
 /** The topic `t` has two partitions on broker 1. */
@@ -50,3 +55,48 @@ for (const [targets, report] of [
     assert.equal(await cluster.replicas(), '1 1')
   })
 }
+
+/** The broker lists three moves. */
+async function movingBroker() {
+  const it = await scriptedBroker()
+  const partitions = [0, 1, 2].map((partitionIndex) => ({
+    partitionIndex,
+    replicas: [1],
+    addingReplicas: [],
+    removingReplicas: [],
+  }))
+  it.broker.on(ListPartitionReassignments, () => ({
+    errorCode: 0,
+    errorMessage: null,
+    topics: [{ name: 't', partitions }],
+  }))
+  return it
+}
+
+test('a move that has ended or cannot be cancelled does not count as cancelled', async () => {
+  const { broker, run } = await movingBroker()
+  const partitions = (['NONE', 'NO_REASSIGNMENT_IN_PROGRESS', 'POLICY_VIOLATION'] as const).map(
+    (error, partitionIndex) => {
+      return { partitionIndex, errorCode: errorCode(error), errorMessage: null }
+    },
+  )
+  broker.on(AlterPartitionReassignments, () => ({
+    errorCode: 0,
+    errorMessage: null,
+    responses: [{ name: 't', partitions }],
+  }))
+  const { code, text } = await run('cluster moves --cancel')
+  assert.notEqual(code, 0)
+  assert.match(text, /\n1 reassignment was cancelled; 1 are no longer in progress\.\n.*t-2/)
+})
+
+test('an interruption ends the wait for the controller', async () => {
+  for (const line of ['cluster moves --cancel', 'cluster reassign /plan.json --execute']) {
+    const { broker, files, run } = await movingBroker()
+    const plan = { version: 1, partitions: [{ topic: 't', partition: 0, replicas: [1] }] }
+    files.replaceFile('/plan.json', Buffer.from(JSON.stringify(plan)))
+    broker.on(AlterPartitionReassignments, () => null)
+    const { code, tookMs } = await run(line)
+    assert.deepEqual([code, tookMs], [EXIT_INTERRUPTED, INTERRUPT_MS])
+  }
+})

@@ -18,7 +18,7 @@ export async function threeMachines() {
   const brokers = new Map<number, Broker>()
   let starts = 0
   /** Starts a broker with an empty disk. */
-  const start = async (id: number) => {
+  const start = async (id: number, more: Readonly<Record<string, string>> = {}) => {
     const host = id === 1 ? 'own' : `host-${id}`
     const ports = {
       clock: time,
@@ -29,7 +29,7 @@ export async function threeMachines() {
       bootId: () => host,
       openStore: async () => new StoreView(store),
     }
-    const settings = { 'node.id': `${id}` }
+    const settings = { 'node.id': `${id}`, ...more }
     brokers.set(id, await time.until(Broker.start({ storage: 'memory', host, port: 9092, settings, ports })))
   }
   const stop = (id: number) => time.until(brokers.get(id)![Symbol.asyncDispose]())
