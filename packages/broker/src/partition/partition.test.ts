@@ -717,13 +717,25 @@ test('the disk reserve and the traffic count only the batch, not the rest of its
   assert.deepEqual([charged, partition.traffic.inBytes], [[batch.length], batch.length])
 })
 
-test('a follower is out of space once the disk reserve has refused its records', async () => {
+test('a follower is out of space, and reports that, once the disk reserve has refused its records', async () => {
   const reserve = { admitReplicated: (_: number) => false } as DiskReserve
-  const { parts, partition } = await reopened({ image: FOLLOWING, reserve, cluster: { outOfSpace: () => {} } })
+  let reports = 0
+  const cluster = { outOfSpace: () => void reports++ }
+  const { parts, partition } = await reopened({ image: FOLLOWING, reserve, cluster })
   assert.equal(partition.followerRole.isOutOfSpace, false)
   const appending = partition.followerRole.appendFetched([testBatch()], { highWatermark: 10, logStartOffset: 4 })
   await assert.rejects(parts.finished(appending), OutOfSpaceError)
-  assert.deepEqual([partition.followerRole.isOutOfSpace, partition.logEndOffset], [true, 10])
+  assert.deepEqual([partition.followerRole.isOutOfSpace, partition.logEndOffset, reports], [true, 10, 1])
+})
+
+test('a follower saves the lower clean offset of its leader before it appends a record of that leader', async () => {
+  const saved: number[] = []
+  const saveCleanOffset = async (offset: number) => void saved.push(offset)
+  const bounds = { removedTombstonesEnd: 50, cleanOffset: 40 }
+  const { parts, partition } = await reopened({ image: FOLLOWING, ...bounds, saveCleanOffset })
+  const marks = { highWatermark: 10, logStartOffset: 4, cleanOffset: 20 }
+  await parts.finished(partition.followerRole.appendFetched([testBatch()], marks))
+  assert.deepEqual([saved, partition.logEndOffset], [[20], 10])
 })
 
 test('closing a removed partition does not wake its readers again', async () => {

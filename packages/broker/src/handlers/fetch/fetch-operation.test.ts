@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'
 import { LARGE_BLOCK_BYTES } from '@ottla/storage'
-import { FetchFixture as Fixture, responseOf, SHARE_BYTES } from '../../testing/fetch-fixture.ts'
+import { broker, FetchFixture as Fixture, responseOf, SHARE_BYTES } from '../../testing/fetch-fixture.ts'
 import { LEADER } from '../../testing/partition-fixture.ts'
 import { ConnectionCloseError } from '../request/handler.ts'
 
@@ -225,4 +225,22 @@ test('several changes of the high watermark in one event loop turn wake a fetch 
   )
   running.release()
   assert.equal(fixture.log.time.pendingTimers, 0)
+})
+
+test('a fetch names the leader only with an error that a new leader explains, and never an abandoned leader', async () => {
+  const image = { ...LEADER, replicas: [1, 2], isr: [1, 2], leaderEpoch: 4 }
+  const fixture = await Fixture.open({ image, brokers: [broker(1), broker(2)] })
+  const outcomeOf = async (currentLeaderEpoch: number) => {
+    const { partition } = await fixture.fetch({ version: 16, currentLeaderEpoch })
+    return [errorName(partition.errorCode), partition.currentLeader?.leaderId]
+  }
+  assert.deepEqual(await outcomeOf(4), ['NONE', undefined])
+  assert.deepEqual(await outcomeOf(5), ['UNKNOWN_LEADER_EPOCH', undefined])
+  assert.deepEqual(await outcomeOf(3), ['FENCED_LEADER_EPOCH', 1])
+  await fixture.abandon()
+  assert.deepEqual(await outcomeOf(4), ['NOT_LEADER_OR_FOLLOWER', undefined])
+  await fixture.publish({ ...image, leader: 2, leaderEpoch: 5, partitionEpoch: 1 })
+  assert.deepEqual(await outcomeOf(4), ['FENCED_LEADER_EPOCH', 2])
+  fixture.isHere = false
+  assert.deepEqual(await outcomeOf(5), ['NOT_LEADER_OR_FOLLOWER', 2])
 })
