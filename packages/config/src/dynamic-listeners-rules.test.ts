@@ -201,3 +201,93 @@ test('a listener’s own Java class in the file is refused once a stored setting
   const config = configWith({ listeners: `${LISTENERS},LATER://127.0.0.1:9094` }, { [name]: 'Custom' })
   assert.ok(storedListenerProblems(config)[0]!.includes(`${name}=Custom`))
 })
+
+function problemOfStoring(stored: Settings, file: Settings = {}): string {
+  const before = configWith({}, file)
+  const change = { before, after: configWith(stored, file), open: before.listeners, hasHttps: false }
+  return listenerChangeProblem({ ...change, names: Object.keys(stored) }) ?? ''
+}
+
+const ADDED = { listeners: `${LISTENERS},LATER://127.0.0.1:9094` }
+const MAP = 'listener.security.protocol.map'
+const DOTTED = { listeners: 'IN://127.0.0.1:9092,OUT.EU://127.0.0.1:9093', [MAP]: 'IN:PLAINTEXT,OUT.EU:SSL' }
+
+for (const [what, stored, file, problem] of [
+  ['a new listener with its security settings', { ...ADDED, 'listener.name.later.ssl.client.auth': 'none' }, {}, null],
+  [
+    'the removal of a listener whose name resembles another, and whose settings stay in the file',
+    { listeners: LISTENERS },
+    {
+      listeners: `${LISTENERS},OUT2://127.0.0.1:9094`,
+      [MAP]: 'IN:PLAINTEXT,OUT:SSL,OUT2:SSL',
+      'listener.name.out2.ssl.client.auth': 'none',
+    },
+    null,
+  ],
+  ['a change beside a setting of a Java class', ADDED, { [`${OUT}vault.address`]: 'vault' }, null],
+  [
+    'a change where the inter-broker listener is not the first',
+    { listeners: 'OUT://127.0.0.1:9093,IN://127.0.0.1:9092' },
+    {},
+    null,
+  ],
+  ['the bound port of a listener with port 0', { listeners: LISTENERS }, { listeners: 'IN://127.0.0.1:0' }, null],
+  ['the removal of the inter-broker listener', { listeners: 'OUT://127.0.0.1:9093' }, {}, /^Cannot remove listener IN/],
+  [
+    'a listener that breaks a rule of the static settings',
+    { ...ADDED, [MAP]: 'IN:PLAINTEXT,OUT:SSL,LATER:SASL_SSL', 'listener.name.later.sasl.server.max.receive.size': '0' },
+    {},
+    /no client could authenticate/,
+  ],
+  [
+    'a store of a listener with SASL and TLS',
+    { ...ADDED, [MAP]: 'IN:PLAINTEXT,OUT:SSL,LATER:SASL_SSL', 'listener.name.later.ssl.keystore.location': '/a.p12' },
+    {},
+    null,
+  ],
+  [
+    'a store of a listener with a dot in its name',
+    { 'listener.name.out.eu.ssl.keystore.location': '/a' },
+    DOTTED,
+    null,
+  ],
+  [
+    'a setting of a listener that the map declares with spaces',
+    { 'listener.name.later.ssl.client.auth': 'none' },
+    { [MAP]: 'IN:PLAINTEXT,OUT:SSL,LATER : SSL' },
+    null,
+  ],
+] as const) {
+  test(`a running broker ${problem ? 'rejects' : 'accepts'} ${what}`, () => {
+    assert.match(problemOfStoring(stored, file), problem ?? /^$/)
+  })
+}
+
+test('a listener that the default protocol map defines can be configured when it is added', () => {
+  const { config: before } = loadConfig({ overrides: { listeners: 'PLAINTEXT://127.0.0.1:9092' } })
+  const stored = new Map([
+    ['listeners', 'PLAINTEXT://127.0.0.1:9092,SSL://127.0.0.1:9093'],
+    ['listener.name.ssl.ssl.keystore.location', '/key.p12'],
+  ])
+  const change = { before, after: before.withDynamic({ broker: stored }), open: before.listeners, hasHttps: false }
+  assert.equal(listenerChangeProblem({ ...change, names: [...stored.keys()] }), null)
+})
+
+test('the certificate of a listener with a dot in its name does not affect who can connect', () => {
+  const after = configWith({ 'listener.name.out.eu.ssl.keystore.location': '/other.p12' }, DOTTED)
+  assert.equal(changedAccessSetting(configWith({}, DOTTED), after), undefined)
+})
+
+for (const [setting, value, problem] of [
+  ['ssl.client.auht', 'required', /did you mean "listener\.name\.later\.ssl\.client\.auth"/],
+  ['max.connections', '1k', /max\.connections=1k: expected/],
+] as const) {
+  test(`${setting}=${value} in the file prevents adding its listener, but does not stop a broker that has it`, () => {
+    const file = { [`listener.name.later.${setting}`]: value }
+    assert.match(problemOfStoring(ADDED, file), problem)
+    assert.equal(problemOfStoring({ [`${OUT}max.connections`]: '5' }, file), '')
+    const added = configWith(ADDED, file)
+    const change = { before: added, after: added, open: added.listeners, hasHttps: false, names: ['listeners'] }
+    assert.deepEqual([storedListenerProblems(added), listenerChangeProblem(change)], [[], null])
+  })
+}

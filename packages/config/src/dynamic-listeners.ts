@@ -53,8 +53,11 @@ function securitySettings(config: BrokerConfig): Map<string, string> {
   const own = config.listenerSettings.filter(
     (name) => names.includes(splitListenerKey(name, names).listener) && prefixedKey(name)?.updateMode === 'per-broker',
   )
-  const all = [...own, 'ssl.engine.factory.class', 'ssl.trustmanager.algorithm']
-  return new Map(all.map((name) => [name, config.settings(name)[0]?.value ?? '']))
+  return valuesOf(config, [...own, 'ssl.engine.factory.class', 'ssl.trustmanager.algorithm'])
+}
+
+function valuesOf(config: BrokerConfig, names: readonly string[]): Map<string, string> {
+  return new Map(names.map((name) => [name, config.settings(name)[0]?.value ?? '']))
 }
 
 /**
@@ -106,6 +109,7 @@ export function listenerChangeProblem(change: ListenerChange): string | null {
     ...storedListenerProblems(after),
     ...open.flatMap((listener) => movedListener(listener, after)),
     ...unadvertisedListeners(change),
+    ...addedListenerProblems(change),
     ...names.filter((name) => name.startsWith(PREFIX)).flatMap((name) => settingProblem(name, change) ?? []),
   ]
   return problem
@@ -148,6 +152,16 @@ function unadvertisedListeners({ after, open }: ListenerChange): string[] {
       const advice = `add ${name}://HOST:${bindPort} to advertised.listeners in the same request`
       return `Cannot add listener ${name}: it would advertise localhost, unlike listener ${remote.name}; ${advice}`
     })
+}
+
+/** The startup has checked the file's settings only for the file's listeners. A misspelt `ssl.client.auth` would admit every client. */
+function addedListenerProblems({ after, open }: ListenerChange): string[] {
+  const names = listenerNames(after)
+  const added = after.listeners
+    .filter(({ name }) => !open.some((one) => one.name === name))
+    .map(({ name }) => name.toLowerCase())
+  const own = after.listenerSettings.filter((name) => added.includes(splitListenerKey(name, names).listener))
+  return listenerSettingProblems(after, valuesOf(after, own))
 }
 
 function settingProblem(name: string, { before, after, open, hasHttps }: ListenerChange): string | null {
