@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ByteBudget } from '@ottla/base'
 import { MemoryDisk } from '@ottla/base/disk'
-import type { ListenOptions } from '@ottla/base/network'
+import { type Connection, type ListenOptions, NetworkError } from '@ottla/base/network'
 import { identityFor, issued, selfSigned } from '@ottla/base/testing/certificates.ts'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
@@ -69,6 +69,16 @@ async function metadata(): Promise<MetadataImage> {
 
 const image = await metadata()
 
+/** The metadata, in which broker 1 has also registered these addresses, by listener name. */
+function withEndpoints(addresses: Settings): MetadataImage {
+  const own = image.brokers.get(1)!
+  const added = Object.entries(addresses).map(([name, address]) => {
+    const [host, port] = address.split(':')
+    return { ...own.listeners[0]!, name, host: host!, port: Number(port) }
+  })
+  return { ...image, brokers: new Map([...image.brokers, [1, { ...own, listeners: [...own.listeners, ...added] }]]) }
+}
+
 /** Resolves with the error of a change, or with '', and with what was bound, stopped and reloaded for it. */
 async function change(
   settings: Settings,
@@ -76,6 +86,9 @@ async function change(
     file = {},
     peer = PEER as object | null,
     mayAlterAccess = true,
+    registered = {} as Readonly<Record<string, string>>,
+    hasHttps = false,
+    beforeBinding = (_options: ListenOptions): void => {},
     afterStoring = (_files: MemoryDisk): void => {},
   } = {},
 ) {
@@ -92,16 +105,23 @@ async function change(
   for (const [name, text] of Object.entries(texts)) files.replaceFile(`/${name}`, Buffer.from(text))
   for (const [name, { key, chain }] of Object.entries(STORES)) files.replaceFile(`/${name}`, Buffer.from(key + chain))
   const steps: string[] = []
-  const listen = async ({ port }: ListenOptions) => {
+  const listen = async (options: ListenOptions) => {
+    const { port } = options
+    beforeBinding(options)
     steps.push(`bind ${port}`)
-    return { port, stop: async () => void steps.push(`stop ${port}`) }
+    const stop = async () => {
+      if (!steps.includes('store')) await time.settle()
+      steps.push(`stop ${port}`)
+    }
+    return { port, stop }
   }
   let { config } = loadConfig({ overrides: { ...FILE, ...file } })
   const ports = { network: { listen }, clock: time, timers: time, logger, certificateFiles: files }
-  const shared = { ports, config: () => config, image: () => image }
+  const shared = { ports, config: () => config, image: () => withEndpoints(registered) }
   const listeners = new BrokerListeners({ ...shared, limits: new ConnectionLimits(), isAlone: true } as never)
   const budget = new ByteBudget('frames', 1_000_000)
   await listeners.open({} as never, { frames: budget, replyBytes: budget, boundBefore: [], isHurried: () => false })
+  if (hasHttps) await listeners.httpCertificates()
   steps.length = 0
   const { pendingTimers } = time
   const lines = { send: async () => peer ?? (await Promise.reject(new Error('Closed'))) }
@@ -135,6 +155,7 @@ async function change(
 const MUTUAL = { 'ssl.client.auth': 'required' }
 const RENAMING = { [`${IN}keystore.location`]: '/renamed', [`${IN}allow.dn.changes`]: ' TRUE ' }
 const NAMELESS = { ...RENAMING, [`${IN}keystore.location`]: '/nameless', [`${IN}allow.san.changes`]: 'true' }
+const AS_PEER = { 'advertised.listeners': 'IN://127.0.0.1:1,OUT://127.0.0.1:7' }
 const ADDED = { listeners: `${LISTENERS},NEW://127.0.0.1:3` }
 
 for (const [name, settings, options, expected] of [
@@ -201,11 +222,27 @@ for (const [name, settings, options, expected] of [
     {},
     /"NEW" with TLS: the certificate expired/,
   ],
+  ['the inter-broker address of a peer', AS_PEER, {}, /inter-broker address of broker 2/],
+  ['that address if it is registered already', AS_PEER, { registered: { OUT: '127.0.0.1:7' } }, null],
+  ['that address in place of another port', AS_PEER, { registered: { OUT: '127.0.0.1:2' } }, /address of broker 2/],
+  ['that address in place of another host', AS_PEER, { registered: { OUT: 'other:7' } }, /address of broker 2/],
   [
-    'the inter-broker address of a peer',
-    { 'advertised.listeners': 'IN://127.0.0.1:1,OUT://127.0.0.1:7' },
+    'a change while the inter-broker listener has moved to a registered address',
+    { 'listener.name.out.max.connections': '5' },
+    { file: { 'advertised.listeners': 'IN://127.0.0.1:7,OUT://127.0.0.1:2' } },
+    null,
+  ],
+  [
+    'a certificate of the HTTP endpoint',
+    { 'listener.name.http.ssl.keystore.location': '/foreign' },
+    { hasHttps: true },
+    null,
+  ],
+  [
+    'a missing truststore together with a valid keystore',
+    { [`${OUT}keystore.location`]: '/renewed', [`${OUT}truststore.location`]: '/missing' },
     {},
-    /inter-broker address of broker 2/,
+    /missing/,
   ],
   ['its port on another host', { 'advertised.listeners': 'IN://127.0.0.1:1,OUT://other:7' }, {}, null],
 ] as const) {
@@ -241,4 +278,30 @@ test('the stores of a listener that the same request removes are not loaded, and
     (await change({ ...settings, [`${IN}keystore.location`]: '/missing' })).error,
     /certificates of listener IN/,
   )
+})
+
+test('a port that cannot be bound is the request’s fault, but a bug is not', async () => {
+  const failingWith = (error: Error) => ({
+    beforeBinding({ port }: ListenOptions) {
+      if (port === 3) throw error
+    },
+  })
+  const inUse = new NetworkError('The address is in use', 'EADDRINUSE')
+  assert.deepEqual(await change(ADDED, failingWith(inUse)), { error: `INVALID_REQUEST ${inUse.message}`, steps: '' })
+  await assert.rejects(change(ADDED, failingWith(new TypeError('a bug'))), TypeError)
+})
+
+test('a client that connects while a port is bound for a moment is disconnected', async () => {
+  const accepts: ListenOptions['accept'][] = []
+  await change(ADDED, { beforeBinding: ({ port, accept }) => void (port === 3 && accepts.push(accept)) })
+  let isClosed = false
+  const connection = {
+    destroy(this: Connection) {
+      this.handlers.onData(Buffer.from('early'))
+      this.handlers.onClose(null)
+      isClosed = true
+    },
+  }
+  accepts[0]!(connection as Connection)
+  assert.equal(isClosed, true)
 })

@@ -1,19 +1,23 @@
 /** The listeners alone, in fake time. ../integration/dynamic-listeners.test.ts tests them in whole brokers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ByteBudget } from '@ottla/base'
+import { ByteBudget, deferred, seededRandom } from '@ottla/base'
 import { MemoryDisk } from '@ottla/base/disk'
 import { type ListenOptions, MemoryNetwork } from '@ottla/base/network'
 import { selfSigned } from '@ottla/base/testing/certificates.ts'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
-import { ConfigError, loadConfig } from '@ottla/config'
+import { ConfigError, type Listener, loadConfig } from '@ottla/config'
 import type { MetadataImage } from '@ottla/metadata'
+import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import type { RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
+import type { ClientIdentity } from '../handlers/request/client-identity.ts'
 import { ConnectionLimits } from '../network/connection-limits.ts'
+import { CERTIFICATE_CHECK_MS, CERTIFICATE_SETTLED_MS } from '../network/listener-tls.ts'
 import { SendScheduler } from '../network/send-scheduler.ts'
 import { allowAll } from '../security/authorizer.ts'
-import type { BrokerPorts } from '../start-options.ts'
+import type { BrokerPorts, StartOptions } from '../start-options.ts'
+import { RawClient } from '../testing/raw-client.ts'
 import { BrokerListeners } from './listeners.ts'
 
 type Settings = Readonly<Record<string, string>>
@@ -30,8 +34,15 @@ const STATIC = {
 }
 const IMAGE = { quotas: new Map(), brokers: new Map(), sessions: new Map() } as unknown as MetadataImage
 
-/** The listeners of a broker without request handlers. `lists` has each list of listeners that the services received. */
-function listenersWith(dynamic: Settings = {}, more: Settings = {}) {
+interface Opening extends Pick<StartOptions, 'services'> {
+  readonly boundBefore?: readonly Listener[]
+}
+
+/**
+ * The listeners of a broker without request handlers. `lists` has each list of listeners that the services received, `served` the client of
+ * each request, and `resolved` each host name that was looked up.
+ */
+function listenersWith(dynamic: Settings = {}, more: Settings = {}, image = IMAGE) {
   const time = new FakeTime({ wallMs: Date.now() })
   const logger = new MemoryLogger()
   const network = new MemoryNetwork({ timers: time })
@@ -50,32 +61,62 @@ function listenersWith(dynamic: Settings = {}, more: Settings = {}) {
     const listening = await own.listen(options)
     return { port: listening.port, stop: () => listening.stop().then(() => stopping.get(listening.port)) }
   }
-  const ports = { network: { listen }, clock: time, timers: time, logger, certificateFiles: files }
+  const resolved: string[] = []
+  const addressOf = async (host: string) => {
+    resolved.push(host)
+    return '10.0.0.1'
+  }
+  const random = seededRandom(1)
+  const ports = { network: { listen }, clock: time, timers: time, logger, certificateFiles: files, addressOf, random }
+  const limits = new ConnectionLimits()
+  const served: ClientIdentity[] = []
+  const handle = (identity: ClientIdentity) => {
+    served.push(identity)
+    return { reply: null }
+  }
   const listeners = new BrokerListeners({
     ports: ports as unknown as BrokerPorts,
-    limits: new ConnectionLimits(),
+    limits,
     sends: new SendScheduler({ clock: time, timers: time, files: null, slicesBytesMax: 5 }),
     authorizer: allowAll,
     isAlone: true,
     config: () => config,
-    image: () => IMAGE,
+    image: () => image,
   })
   return {
     time,
     listeners,
     lists,
+    files,
+    limits,
+    served,
+    resolved,
     /** By port: what a socket awaits before it has stopped. */
     stopping,
     events: () => logger.lines.splice(0).map(({ fields }) => fields['event']),
-    open: () =>
-      listeners.open({} as RequestDispatcher, {
+    open: (opening: Opening = {}) =>
+      listeners.open({ handle } as unknown as RequestDispatcher, {
         frames: new ByteBudget('frames', 1_000_000),
         replyBytes: new ByteBudget('replies', 1_000),
         boundBefore: [],
         isHurried: () => false,
         onListeners: (opened) =>
           lists.push(opened.map((one) => `${one.name}:${one.bindPort}:${one.advertisedPort}`).join()),
+        ...opening,
       }),
+    /** Connects, and sends these bytes or else a request. */
+    async connect(port: number, bytes?: string): Promise<RawClient> {
+      const connecting = client.connect({ host: 'broker', port, timeoutMs: 100 })
+      const raw = await time.until(connecting.then((socket) => new RawClient(socket)))
+      if (bytes === undefined) raw.send(ApiVersions, 0, {})
+      else raw.write(Buffer.from(bytes))
+      await time.settle()
+      return raw
+    },
+    async republish(published = IMAGE): Promise<void> {
+      listeners.publish(published, config)
+      await time.settle()
+    },
     change(settings: Settings): Promise<string[]> {
       config = configOf(settings)
       return time.until(listeners.apply())
@@ -105,6 +146,7 @@ test('the sockets follow the settings, and the services are notified only of cha
   await using it = listenersWith()
   await it.publish({})
   assert.deepEqual([it.listeners.opened, it.listeners.limits(), await it.bound()], [[], [], []])
+  assert.equal(it.listeners.waitingCount, 0)
   await it.open()
   const listeners = `C://broker:3,${A}`
   await it.publish({ listeners })
@@ -219,4 +261,174 @@ test('a change does not wait for a removed listener to stop, but disposal does',
     await time.until(listeners[Symbol.asyncDispose]())
     assert.equal(time.monotonicMs(), 1_000)
   }
+})
+
+test('after a restart within the process, a listener with port 0 has its earlier port', async () => {
+  await using it = listenersWith({}, { listeners: 'A://broker:0,B://broker:0,C://broker:3' })
+  const boundBefore = Object.entries({ C: 7, B: 8, A: 9 }).map(([name, bindPort]) => ({ name, bindPort }) as Listener)
+  await it.open({ boundBefore })
+  assert.deepEqual(it.lists, ['A:9:9,B:8:8,C:3:3'])
+})
+
+test('a listener that binds all addresses causes a warning, unless its advertised address is given', async () => {
+  for (const [more, events] of [
+    [{}, ['listener.address-misleading']],
+    [{ 'advertised.listeners': `${A},B://localhost:2` }, []],
+  ] as const) {
+    await using it = listenersWith({}, { listeners: `${A},B://:2`, ...more })
+    await it.open()
+    assert.deepEqual(it.events(), events)
+  }
+})
+
+test('requests wait until the broker serves, and a listener that is added later serves at once', async () => {
+  await using it = listenersWith()
+  await it.open()
+  await it.connect(2)
+  assert.equal(it.served.length, 0)
+  it.listeners.serve()
+  await it.change({ listeners: `${STATIC.listeners},C://broker:3` })
+  await it.connect(3)
+  assert.deepEqual(
+    it.served.map(({ listener }) => listener),
+    ['B', 'C'],
+  )
+})
+
+test('a starting broker closes a connection only if another broker is serving', async () => {
+  for (const [id, fenced, hasSession, isClosed] of [
+    [2, false, true, true],
+    [2, true, true, false],
+    [2, false, false, false],
+    [1, false, true, false],
+  ] as const) {
+    const brokers = new Map([[id, { id, fenced }]])
+    const image = { ...IMAGE, brokers, sessions: new Map(hasSession ? [[id, {}]] : []) } as unknown as MetadataImage
+    await using it = listenersWith({}, {}, image)
+    await it.open()
+    assert.equal((await it.connect(2)).ended, isClosed)
+  }
+})
+
+test('a loopback connection is served as that of a broker on the inter-broker listener', async () => {
+  await using it = listenersWith()
+  await it.open()
+  const network = new MemoryNetwork({ timers: it.time }).join('self')
+  await network.listen({ host: 'self', port: 1, accept: (connection) => it.listeners.serveLoopback(connection) })
+  const connecting = network.connect({ host: 'self', port: 1, timeoutMs: 100 })
+  new RawClient(await it.time.until(connecting)).send(ApiVersions, 0, {})
+  await it.time.settle()
+  assert.deepEqual(
+    it.served.map(({ listener, isBroker }) => [listener, isBroker]),
+    [['A', true]],
+  )
+})
+
+const GET = 'GET / HTTP/1.1\r\nhost: broker\r\n\r\n'
+
+test('an HTTP connection goes to the service that owns it, and otherwise its requests go to the services', async () => {
+  for (const [ownership, expected] of [
+    ['owns', 'owned on B'],
+    ['declines', '/ on B'],
+    ['lacks the method', '/ on B'],
+  ] as const) {
+    await using it = listenersWith()
+    const reached = deferred<string>()
+    const respond = async ({ url }: { url: string }, listener: string) => {
+      reached.resolve(`${url} on ${listener}`)
+      return { status: 204 }
+    }
+    const ownerOf = async (_: Buffer, listener: string) =>
+      ownership === 'owns' ? () => reached.resolve(`owned on ${listener}`) : null
+    await it.open({ services: { respond, ...(ownership !== 'lacks the method' && { ownerOf }) } as never })
+    it.listeners.serve()
+    await it.connect(2, GET)
+    assert.equal(await reached.promise, expected)
+  }
+})
+
+test('without services, an HTTP connection is closed', async () => {
+  await using it = listenersWith()
+  await it.open()
+  it.listeners.serve()
+  assert.equal((await it.connect(2, GET)).ended, true)
+})
+
+test('the hosts of connection limits are resolved at the startup, and again only if the settings or quotas change', async () => {
+  await using it = listenersWith({}, { 'max.connections.per.ip.overrides': 'app:5' })
+  await it.publish({})
+  assert.deepEqual(it.resolved, [])
+  await it.open()
+  assert.deepEqual(it.resolved.splice(0), ['app'])
+  let advertisements = 0
+  it.listeners.advertise = async () => void advertisements++
+  await it.republish()
+  assert.deepEqual([it.resolved, advertisements], [[], 0])
+  await it.publish({ 'max.connections.per.ip.overrides': 'web:5' })
+  assert.deepEqual([it.resolved.splice(0), advertisements], [['web'], 1])
+  const quota = { entity: { ip: 'batch' }, values: new Map([['connection_creation_rate', 1]]) }
+  await it.republish({ ...IMAGE, quotas: new Map([['', quota]]) })
+  assert.deepEqual([it.resolved, advertisements], [['web', 'batch'], 1])
+})
+
+test('connections in excess of the limit are closed and counted, oldest first, but none of the inter-broker listener', async () => {
+  await using it = listenersWith()
+  await it.open()
+  it.listeners.serve()
+  const clients: RawClient[] = []
+  const connect = async (port: number) => {
+    await it.time.run(10)
+    clients.push(await it.connect(port))
+  }
+  const outcome = () => [clients.map(({ ended }) => ended), it.limits.closed.max_connections.value, it.events()]
+  for (const port of [1, 2, 2, 2]) await connect(port)
+  await it.time.run(10)
+  clients[1]!.send(ApiVersions, 0, {})
+  await it.time.settle()
+  await it.publish({ 'max.connections': '3' })
+  assert.deepEqual(outcome(), [[false, false, true, false], 1, ['connection.excess-closed']])
+  await connect(1)
+  assert.deepEqual(outcome(), [[false, false, true, true, false], 2, ['connection.excess-closed']])
+})
+
+test('an open listener keeps watching its files', async () => {
+  await using it = listenersWith({}, { listeners: `${A},S://broker:2` })
+  await it.open()
+  await it.time.run(1)
+  it.files.replaceFile('/first.pem', Buffer.from(SECOND.key + SECOND.chain))
+  await it.time.run(CERTIFICATE_CHECK_MS + CERTIFICATE_SETTLED_MS)
+  assert.equal(it.listeners.tlsOf('S')!.settings.identity!.chain, SECOND.chain)
+})
+
+test('a connection to a peer has the certificate of the listener of that name, or else of the inter-broker listener', async () => {
+  const more = {
+    listeners: `${A},B://broker:2,S://broker:3`,
+    'listener.name.s.ssl.keystore.location': '/second.pem',
+  }
+  for (const [protocol, fallback] of [
+    ['SSL', FIRST.chain],
+    ['PLAINTEXT', null],
+  ] as const) {
+    await using it = listenersWith({}, { ...more, 'listener.security.protocol.map': `A:${protocol},B:PLAINTEXT,S:SSL` })
+    await it.open()
+    const chains = ['S', 'B', 'missing'].map((name) => it.listeners.peerTlsFor(name)?.identity?.chain ?? null)
+    assert.deepEqual(chains, [SECOND.chain, fallback, fallback])
+  }
+})
+
+test('a connection to a peer has the password of the listener of that name, which a provider may supply', async () => {
+  const jaas = (password: string) => `a.PlainLoginModule required username="u" password="${password}" user_u="p";`
+  const more = {
+    'listener.security.protocol.map': 'A:SASL_PLAINTEXT,B:SASL_PLAINTEXT',
+    'sasl.enabled.mechanisms': 'PLAIN',
+    'listener.name.a.plain.sasl.jaas.config': jaas('written'),
+    'config.providers': 'file',
+    'config.providers.file.class': 'org.apache.kafka.common.config.provider.FileConfigProvider',
+    'config.providers.file.param.allowed.paths': '/secrets',
+  }
+  await using it = listenersWith({ 'listener.name.b.plain.sasl.jaas.config': jaas(`\${file:/secrets:b}`) }, more)
+  it.files.replaceFile('/secrets', Buffer.from('b=provided'))
+  await it.open()
+  const passwords = ['A', 'B', 'missing'].map((name) => (it.listeners.credentialsFor(name) as Settings)['password'])
+  assert.deepEqual(passwords, ['written', 'provided', 'written'])
 })
