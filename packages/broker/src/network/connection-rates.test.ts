@@ -114,3 +114,13 @@ test('a connection quota can be set for a host name', async () => {
     Array.from({ length: 11 }, () => limits.rates.recordAndGetThrottleMs(address, arrival))
   assert.deepEqual([waits('10.0.0.1').at(-1), waits('10.0.0.2').at(-1)], [1000, 0])
 })
+
+test('connections that their address’s quota refuses do not use up the broker-wide rate', () => {
+  const { rates } = new ConnectionLimits()
+  rates.publish(new Map([['', { entity: { ip: '10.0.0.1' }, values: new Map([['connection_creation_rate', 1]]) }]]))
+  const arrival = { listener: 'PLAINTEXT', config: brokerConfig({ ...TWO_LISTENERS, [RATE]: '2' }), nowMs: 0 }
+  for (let count = 0; count < 100; count++) {
+    assert.equal(rates.waitMs(arrival), 0)
+    assert.equal(rates.recordAndGetThrottleMs('10.0.0.1', arrival) > 0, count >= 10)
+  }
+})

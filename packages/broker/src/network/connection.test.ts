@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ByteBudget, type Deferred, deferred } from '@ottla/base'
-import { MemoryNetwork } from '@ottla/base/network'
+import { type Connection, MemoryNetwork } from '@ottla/base/network'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { type ResponseInputOf, ZERO_UUID } from '@ottla/protocol'
@@ -63,6 +63,8 @@ class Fixture {
   /** The handler for subsequent requests. By default, the response is deferred until the test resolves it. */
   handle: (call: Call) => Handled<Reply> = ({ reply }) => reply.promise
   client!: RawClient
+  /** The broker's end. */
+  socket!: Connection
   connection!: ClientConnection
   identity!: ClientIdentity
   closed = 0
@@ -87,6 +89,7 @@ class Fixture {
       port: 1,
       accept: (socket) => {
         const who = { listener: 'PLAINTEXT', address: socket.remoteAddress, connectionId: 1, authorizer: allowAll }
+        fixture.socket = socket
         fixture.identity = new ClientIdentity(who)
         fixture.connection = new ClientConnection({
           socket,
@@ -674,3 +677,37 @@ test('a response is counted until it is sent if it is large, unless it has reser
     assert.deepEqual([fixture.arrived(), fixture.unsent.bytes], [[1], 0])
   }
 })
+
+test('a small response is counted while its client has not read the earlier ones', async () => {
+  const fixture = await Fixture.open()
+  fixture.client.pause()
+  fixture.handle = () => replyOf(900_000)
+  await fixture.send(1)
+  fixture.reservesMemory = false
+  fixture.handle = () => replyOf(100)
+  await fixture.send(2)
+  assert.ok(fixture.unsent.bytes > 100 && fixture.unsent.bytes < 200, `${fixture.unsent.bytes}`)
+  fixture.client.resume()
+  await fixture.time.settle()
+  assert.deepEqual([fixture.arrived(), fixture.unsent.bytes], [[1, 2], 0])
+})
+
+for (const event of ['arrives', 'gets memory for its response'] as const) {
+  test(`a request that ${event} when the time budget is spent waits behind the connections that already wait`, async () => {
+    const fixture = await Fixture.open()
+    const { time, turn, unsent, calls } = fixture
+    const isArriving = event === 'arrives'
+    const release = unsent.add(Metadata.key, isArriving ? 0 : unsent.bytesMax)
+    if (!isArriving) await fixture.write(METADATA)
+    const seen: number[] = []
+    turn.isSpent()
+    time.stall(TURN_MS_MAX)
+    turn.rest(() => seen.push(calls.length), 'control')
+    if (isArriving)
+      for (const piece of [METADATA.subarray(0, 9), METADATA.subarray(9)]) fixture.socket.handlers.onData(piece)
+    else release()
+    assert.deepEqual([calls.length, turn.waiting], [0, 2])
+    await time.settle()
+    assert.deepEqual([seen, calls.length], [[0], 1])
+  })
+}

@@ -23,10 +23,13 @@ function fixture(
   const files = { readFile: (path: string) => disk.readFile(path), stat: (path: string) => disk.stat(path) }
   disk.makeDirectory('/certificates')
   disk.replaceFile(PATH, Buffer.from(key + chain))
-  const config = loadConfig({ overrides: { 'ssl.keystore.type': 'PEM', ...settings } }).config.withValues(dynamic)
+  let config = loadConfig({ overrides: { 'ssl.keystore.type': 'PEM', ...settings } }).config.withValues(dynamic)
+  const store = (stored: Readonly<Record<string, string>>): void => {
+    config = config.withDynamic({ broker: new Map(Object.entries(stored)) })
+  }
   const kind = { name: 'FRONT', hasSasl: false, isBetweenBrokers, hasPeers: isBetweenBrokers }
   const open = () => new ListenerTls({ ...kind, config: () => config, files, clock: time, timers: time, logger })
-  return { time, logger, disk, files, open }
+  return { time, logger, disk, files, open, store }
 }
 
 test('reloads a changed certificate without a restart, and ignores an invalid certificate', async () => {
@@ -202,4 +205,33 @@ test('listener-specific settings take precedence over broker-wide settings', () 
 
 test('a TLS listener without a certificate fails to open', () => {
   assert.throws(fixture({}).open, (error) => error instanceof ConfigError && /"FRONT" with TLS/.test(error.message))
+})
+
+test('the certificates are outdated only after a change of the listener’s own TLS settings, until they are reloaded', () => {
+  const { open, store } = fixture({ 'ssl.keystore.location': PATH })
+  using tls = open()
+  const own = { 'listener.name.front.ssl.keystore.location': PATH, 'listener.name.front.ssl.keystore.type': 'PEM' }
+  const isOutdatedBy = (settings: Readonly<Record<string, string>>): boolean => {
+    store(settings)
+    return tls.isOutdated
+  }
+  const others = { 'listener.name.back.ssl.keystore.location': PATH, 'listener.name.front.max.connections': '5' }
+  assert.deepEqual([{}, others, own].map(isOutdatedBy), [false, false, true])
+  tls.reload()
+  assert.deepEqual([own, Object.fromEntries(Object.entries(own).toReversed()), {}].map(isOutdatedBy), [
+    false,
+    false,
+    true,
+  ])
+})
+
+test('a listener with SASL requests client certificates only by its own setting', () => {
+  for (const [name, expected] of [
+    ['ssl.client.auth', 'none'],
+    ['listener.name.front.ssl.client.auth', 'required'],
+  ] as const) {
+    using tls = fixture({ 'ssl.keystore.location': PATH, [name]: 'required' }).open()
+    using withSasl = tls.with({ hasSasl: true })
+    assert.deepEqual([tls.settings.clientCertificate, withSasl.settings.clientCertificate], ['required', expected])
+  }
 })

@@ -259,3 +259,36 @@ test('bytes that bypass the socket count as taken, so that a reader of ranges is
   time.turn()
   assert.deepEqual([writer.takenBytes, writer.bufferedBytes], [111, 0])
 })
+
+for (const [isEncrypted, shareMs, pieceBytes] of [
+  [false, 0.125, BYTES_PER_MS.sendfile / 8],
+  [true, 0.125, BYTES_PER_MS.encrypted / 8],
+  [true, 4, 256 * 1024],
+] as const) {
+  test(`a share of ${shareMs} ms reads a range in pieces of ${pieceBytes} bytes ${isEncrypted ? 'with' : 'without'} TLS`, async () => {
+    const { sends, files, range } = await fixture()
+    files.isEncrypting = true
+    const sizes: number[] = []
+    const write = ([piece]: Buffer[]) => void sizes.push(piece!.length)
+    const socket = { write, bufferedBytes: 1 } as unknown as Connection
+    const writer = new ResponseWriter({ socket, sends, isEncrypted, aborted: assert.fail })
+    writer.write([range()], CONTENT.length)
+    writer.send(shareMs)
+    assert.deepEqual([sizes, sends.slices.usedBytes >= pieceBytes], [[pieceBytes], true])
+  })
+}
+
+test('the response of a broker is sent before that of a client that has waited longer', async () => {
+  const { time, sends } = await fixture()
+  const order: string[] = []
+  for (const [name, options] of [
+    ['client', {}],
+    ['broker', { isOfBroker: () => true }],
+  ] as const) {
+    const socket = { write: () => void order.push(name), bufferedBytes: 1 } as unknown as Connection
+    const writer = new ResponseWriter({ socket, sends, isEncrypted: false, aborted: assert.fail, ...options })
+    writer.write([CONTENT], CONTENT.length)
+  }
+  await time.settle()
+  assert.deepEqual(order, ['broker', 'client'])
+})
