@@ -88,6 +88,8 @@ async function change(
     mayAlterAccess = true,
     registered = {} as Readonly<Record<string, string>>,
     hasHttps = false,
+    /** The stored settings, all of which the request replaces. */
+    replaced = null as Settings | null,
     beforeBinding = (_options: ListenOptions): void => {},
     afterStoring = (_files: MemoryDisk): void => {},
   } = {},
@@ -116,6 +118,8 @@ async function change(
     return { port, stop }
   }
   let { config } = loadConfig({ overrides: { ...FILE, ...file } })
+  const stored = new Map(Object.entries(replaced ?? {}))
+  config = config.withDynamic({ broker: stored })
   const ports = { network: { listen }, clock: time, timers: time, logger, certificateFiles: files }
   const shared = { ports, config: () => config, image: () => withEndpoints(registered) }
   const listeners = new BrokerListeners({ ...shared, limits: new ConnectionLimits(), isAlone: true } as never)
@@ -140,7 +144,7 @@ async function change(
   }
   const sets = Object.entries(settings).map(([key, value]) => ({ key, operation: 'set' as const, value }))
   const outcome = await changes.alter(
-    { type: 'broker', name: '1', complete: false, changes: sets },
+    { type: 'broker', name: '1', complete: replaced !== null, changes: sets },
     { validateOnly: false, mayAlterAccess, store },
   )
   const reloads = logger.lines
@@ -244,6 +248,31 @@ for (const [name, settings, options, expected] of [
     {},
     /missing/,
   ],
+  ['a new subject without its setting', { [`${OUT}keystore.location`]: '/renamed' }, {}, /ssl\.allow\.dn\.changes/],
+  [
+    'a keystore beside a missing truststore that nothing reads',
+    { [`${OUT}keystore.location`]: '/renewed' },
+    { file: { [`${OUT}truststore.location`]: '/missing' } },
+    null,
+  ],
+  [
+    'a new listener while a peer lacks the inter-broker listener',
+    ADDED,
+    { file: { 'inter.broker.listener.name': 'OUT' } },
+    null,
+  ],
+  [
+    'a replacement of all settings that omits one of an open listener',
+    {},
+    { replaced: { [`${OUT}client.auth`]: 'required' } },
+    /Cannot update .*client\.auth dynamically/,
+  ],
+  [
+    'the deletion of settings that are disabled, whatever the file advertises,',
+    {},
+    { replaced: ADDED, file: { ...AS_PEER, 'dynamic.listeners.enable': 'false' } },
+    null,
+  ],
   ['its port on another host', { 'advertised.listeners': 'IN://127.0.0.1:1,OUT://other:7' }, {}, null],
 ] as const) {
   test(`${name} is ${expected === null ? 'accepted' : 'refused'}`, async () => {
@@ -264,6 +293,8 @@ test('a new listener is bound for a moment before it is stored, at another port 
 test('only the stores that a request names are loaded, once, and a file that breaks meanwhile is reported', async () => {
   const renewal = { [`${OUT}keystore.location`]: '/renewed' }
   assert.deepEqual(await change(renewal), { error: '', steps: 'store, reload' })
+  const ofAnother = { ...ADDED, [`${NEW}keystore.location`]: '/renewed' }
+  assert.deepEqual(await change(ofAnother), { error: '', steps: 'bind 3, stop 3, store, bind 3' })
   assert.deepEqual(await change({ 'listener.name.out.max.connections': '5' }), { error: '', steps: 'store' })
   assert.match(
     (await change(renewal, { afterStoring: (files) => files.remove('/renewed') })).error,

@@ -366,7 +366,7 @@ test('the hosts of connection limits are resolved at the startup, and again only
   assert.deepEqual([it.resolved, advertisements], [[], 0])
   await it.publish({ 'max.connections.per.ip.overrides': 'web:5' })
   assert.deepEqual([it.resolved.splice(0), advertisements], [['web'], 1])
-  const quota = { entity: { ip: 'batch' }, values: new Map([['connection_creation_rate', 1]]) }
+  const quota = { entity: { ip: 'batch' }, values: new Map([['connection_creation_rate', 1]]), revision: 1 }
   await it.republish({ ...IMAGE, quotas: new Map([['', quota]]) })
   assert.deepEqual([it.resolved, advertisements], [['web', 'batch'], 1])
 })
@@ -428,7 +428,8 @@ test('a connection to a peer has the password of the listener of that name, whic
   }
   await using it = listenersWith({ 'listener.name.b.plain.sasl.jaas.config': jaas(`\${file:/secrets:b}`) }, more)
   it.files.replaceFile('/secrets', Buffer.from('b=provided'))
+  const passwordFor = (name: string) => (it.listeners.credentialsFor(name) as Settings)['password']
+  assert.equal(passwordFor('A'), 'written')
   await it.open()
-  const passwords = ['A', 'B', 'missing'].map((name) => (it.listeners.credentialsFor(name) as Settings)['password'])
-  assert.deepEqual(passwords, ['written', 'provided', 'written'])
+  assert.deepEqual(['A', 'B', 'missing'].map(passwordFor), ['written', 'provided', 'written'])
 })

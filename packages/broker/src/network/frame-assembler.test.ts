@@ -437,3 +437,15 @@ test('closing a connection mid-frame releases its memory exactly once', () => {
     assert.equal(share.usedBytes, 0)
   }
 })
+
+test('bytes that are buffered when the budget is replaced are charged to the new budget, and are not lost', () => {
+  const fixture = new Fixture()
+  const next = frameOf('next')
+  fixture.taken = 1
+  fixture.push(Buffer.concat([frameOf('login'), next]))
+  const share = new ByteBudget('frames', 1_000_000)
+  fixture.assembler.allow({ frameBytesMax: FRAME_BYTES_MAX, share })
+  assert.deepEqual([fixture.share.usedBytes, share.usedBytes], [0, next.length])
+  fixture.assembler.ready()
+  assert.deepEqual([fixture.frames, share.usedBytes], [['login', 'next'], 0])
+})
