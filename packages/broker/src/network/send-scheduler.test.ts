@@ -114,3 +114,11 @@ test('a follower gets the whole budget of a turn beside a hundred consumers, whi
   time.turn()
   assert.deepEqual([follower, consumers.reduce((sum, ms) => sum + ms)], [[4], 2])
 })
+
+test('slices are short as soon as only the smallest size is left', () => {
+  const { slices } = setUp().sends
+  for (let count = 0; count < 31; count++) slices.take(256 * KIB)
+  assert.equal(slices.isShort, false)
+  slices.take(1)
+  assert.deepEqual([slices.isShort, slices.take(256 * KIB).length], [true, SLICE_BYTES_MIN])
+})
