@@ -61,7 +61,7 @@ test("a broker's thread uploads a segment to its bucket, and the bucket's refusa
   assert.deepEqual(logger.lines, [])
 })
 
-test('the thread has a low priority', {
+test('the thread has the priority of background work', {
   skip: process.platform !== 'linux' && 'only Linux has per-thread priorities',
 }, async (t) => {
   useS3Keys(t)
@@ -70,7 +70,7 @@ test('the thread has a low priority', {
   const earlier = readdirSync('/proc/self/task')
   await store.put('segment', segmentSource(t))
   const started = readdirSync('/proc/self/task').filter((id) => !earlier.includes(id))
-  assert.ok(started.some((id) => getPriority(Number(id)) === 10))
+  assert.ok(started.some((id) => getPriority(Number(id)) === Math.min(getPriority() + 3, 19)))
 })
 
 test('a directory store has no thread, and so reads the source', async (t) => {

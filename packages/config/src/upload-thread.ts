@@ -4,6 +4,6 @@ import { lowerThreadPriority, serveBackgroundThread } from '@ottla/base/threads'
 import { openConfiguredObjects } from './object-store.ts'
 
 serveBackgroundThread((host) => {
-  lowerThreadPriority()
+  lowerThreadPriority('backgroundWork')
   serveUploads(host, openConfiguredObjects(host.data as string))
 })

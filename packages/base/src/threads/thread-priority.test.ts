@@ -16,14 +16,14 @@ test('lowers the priority of the calling thread only', {
     import os from 'node:os'
     import { parentPort } from 'node:worker_threads'
     import { lowerThreadPriority } from '${module}'
-    lowerThreadPriority()
+    lowerThreadPriority('service')
     parentPort.postMessage(os.getPriority(Number(readlinkSync('/proc/thread-self').split('/').at(-1))))`
   const worker = new Worker(new URL(`data:text/javascript,${encodeURIComponent(code)}`))
   const [priority] = await once(worker, 'message')
-  assert.deepEqual([priority, os.getPriority()], [10, before])
+  assert.deepEqual([priority, os.getPriority()], [Math.min(before + 10, 19), before])
 })
 
-test('only the thread of background jobs has a lower priority', {
+test('only the thread of background jobs has a lower priority, which leaves it a third of a busy core', {
   skip: process.platform !== 'linux' && 'only Linux has per-thread priorities',
 }, async () => {
   // On Linux, the priority of process 0 is that of the calling thread.
@@ -32,6 +32,6 @@ test('only the thread of background jobs has a lower priority', {
   const options = { onReport: () => {}, signal: new AbortController().signal, costPerSecondMax: Infinity }
   for (const isBackground of [false, true]) {
     await using threads = new NodeThreads({ timers: systemTimers, isBackground })
-    assert.equal(await threads.run(job, null, options), isBackground ? 10 : os.getPriority())
+    assert.equal(await threads.run(job, null, options), Math.min(os.getPriority() + (isBackground ? 3 : 0), 19))
   }
 })

@@ -11,7 +11,7 @@ type AnyJob = JobFunction<unknown, unknown, unknown>
 
 const port = parentPort
 assert(port !== null, 'This module must run in a worker thread')
-if ((workerData as WorkerOptions).isBackground) lowerThreadPriority()
+if ((workerData as WorkerOptions).isBackground) lowerThreadPriority('backgroundWork')
 port.on('message', (start: StartMessage) => {
   void runJob(start).then((message) => port.postMessage(message))
 })

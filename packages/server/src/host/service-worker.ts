@@ -9,7 +9,7 @@ import type { ThreadData } from './thread-messages.ts'
 serveBackgroundThread((host) => {
   const { config } = host.data as ThreadData
   const entry = [...SERVICES, BALANCER].find(({ name }) => name === config.name)!
-  if (entry.isOnDataPath !== true) lowerThreadPriority()
+  if (entry.isOnDataPath !== true) lowerThreadPriority('service')
   // A startup failure is deliberately left unhandled, so that it terminates the thread and the host receives the error.
   void serveRequests(host, {
     openRuntime: async (ports) =>
