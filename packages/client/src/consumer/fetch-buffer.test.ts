@@ -37,13 +37,15 @@ function drain(buffer: FetchBuffer): (string | undefined)[] {
 }
 
 test('frees consumed batches even if the reader never drains the buffer', () => {
+  // Other tests in this process may still hold batches.
+  const before = queryObjects(FetchedBatch, { format: 'count' })
   const buffer = new FetchBuffer()
   push(buffer, [batch(), batch()])
   for (let taken = 0; taken < 3000; taken++) {
     push(buffer, [batch()])
     buffer.release(buffer.shift()!.position!)
   }
-  assert.ok(queryObjects(FetchedBatch, { format: 'count' }) < 10)
+  assert.ok(queryObjects(FetchedBatch, { format: 'count' }) < before + 10)
 })
 
 test('serves partitions round-robin, and defers newly buffered batches to the next round', () => {
