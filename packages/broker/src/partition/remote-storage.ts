@@ -18,7 +18,7 @@ import {
   type PutOptions,
 } from '@ottla/base/objects'
 import { DAY_MS, deletionMs, type Timer } from '@ottla/base/time'
-import { type MetadataImage, STORE_RETRY_BACKOFF_MS, type Uuid } from '@ottla/metadata'
+import { type MetadataImage, STORE_RETRY_BACKOFF_MS, type Uuid, WatcherClosed } from '@ottla/metadata'
 import { type OpenSegments, objectPrefix, RemoteLogError } from '@ottla/storage'
 import { type HedgedRequestsOptions, probeAtStartup, TimedStore } from '@ottla/storage/remote'
 import { DisklessLog } from './diskless/diskless-log.ts'
@@ -226,7 +226,9 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     try {
       await this.#store.ownership.refreshIfDue()
     } catch (error) {
-      if (this.#isOver || clock.monotonicMs() - this.#renewalWarnedMs < RENEWAL_WARNING_INTERVAL_MS) return
+      // A renewal commits through the controller, which stops before this does.
+      if (this.#isOver || error instanceof WatcherClosed) return
+      if (clock.monotonicMs() - this.#renewalWarnedMs < RENEWAL_WARNING_INTERVAL_MS) return
       this.#renewalWarnedMs = clock.monotonicMs()
       logger.warn(
         'Cannot read or renew the owner object in the object store; retrying. If this persists, check the store',
