@@ -12,7 +12,7 @@ test('a shutdown that interrupts the renewal of the owner object does not blame 
   const fixture = await BrokerFixture.start({ settings: TIERED_BROKER, store })
   await fixture.time.run(5000)
   // Each renewal commits to the metadata store, and then waits until the image has that revision.
-  const renewing = deferred()
+  const renewing = deferred<void>()
   const commit = t.mock.method(store, 'commit')
   commit.mock.mockImplementationOnce(async () => {
     renewing.resolve()
