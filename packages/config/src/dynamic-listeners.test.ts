@@ -28,3 +28,14 @@ for (const [title, file, stored, wanted, isRefused = false] of rows) {
     assert.match(listenerChangeProblem(change) ?? '', isRefused ? /Cannot add listener NEW/ : /^$/)
   })
 }
+
+test('accepts a listener without a host that advertises the name of its machine', () => {
+  const overrides = { listeners: REMOTE.listeners, 'listener.security.protocol.map': 'NEW:PLAINTEXT' }
+  const { config: before } = loadConfig({ overrides, hostName: 'kafka1' })
+  const after = before.withDynamic({ broker: new Map(Object.entries(ADDED)) })
+  assert.equal(after.listeners[1]!.advertisedHost, 'kafka1')
+  assert.equal(
+    listenerChangeProblem({ before, after, open: before.listeners, hasHttps: false, names: ['listeners'] }),
+    null,
+  )
+})

@@ -87,6 +87,7 @@ function listenersWith(dynamic: Settings = {}, more: Settings = {}, image = IMAG
     time,
     listeners,
     lists,
+    network: own,
     files,
     limits,
     served,
@@ -249,6 +250,13 @@ test('a failed startup names the stored settings that may have caused it, and no
     (error) =>
       error instanceof ConfigError && error.problems[1]!.endsWith(': listener.name.http.ssl.keystore.location'),
   )
+})
+
+test('a startup that fails because of a bug does not blame the stored settings', async (t) => {
+  await using it = listenersWith({ 'listener.name.a.max.connections': '9' })
+  const bug = new TypeError('A bug')
+  t.mock.method(it.network, 'listen', () => Promise.reject(bug))
+  await assert.rejects(it.open(), (error) => error === bug)
 })
 
 test('a change does not wait for a removed listener to stop, but disposal does', async () => {

@@ -121,10 +121,12 @@ test('a peer that does not respond is assumed to trust only the current CA, and 
   const tlsOf = (own: typeof old, ...cas: (typeof old)[]) =>
     testServerTls(own, { trusted: cas.length === 0 ? null : cas.map(({ chain }) => chain).join('') })
   const [own, pinned] = [leafOf(old), leafOf(next)]
+  const viaIntermediate = issued('broker', { issuer: issued('intermediate', { issuer: old, ca: true }) })
   for (const [before, after, expected] of [
     [tlsOf(own, old), tlsOf(leafOf(old), old, next), /^null$/],
     [tlsOf(own, old, next), tlsOf(leafOf(next), old, next), /may not trust the new certificate/],
     [tlsOf(issued('broker', { issuer: old }), old, next), tlsOf(leafOf(next), old, next), /may not trust/],
+    [tlsOf(viaIntermediate, old, next), tlsOf(leafOf(next), old, next), /may not trust/],
     [tlsOf(own, old, impostor), tlsOf(leafOf(impostor), old, impostor), /may not trust/],
     [tlsOf(pinned, pinned, old), tlsOf(own, pinned, old), /may not trust/],
     [tlsOf(own, old, next), tlsOf(own, old), /a CA that the truststore lacks/],

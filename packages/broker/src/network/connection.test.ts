@@ -59,6 +59,7 @@ class Fixture {
   readonly share = new ByteBudget('frames', 10_000_000)
   readonly turn = new TurnBudget({ clock: this.time, timers: this.time })
   readonly unsent = new UnsentResponses(new ByteBudget('replies', 100_000_000))
+  readonly sends = new SendScheduler({ clock: this.time, timers: this.time, files: null })
   readonly calls: Call[] = []
   /** The handler for subsequent requests. By default, the response is deferred until the test resolves it. */
   handle: (call: Call) => Handled<Reply> = ({ reply }) => reply.promise
@@ -103,7 +104,7 @@ class Fixture {
           pool: new FramePool({ bytesMax: 1_000_000 }),
           turn: fixture.turn,
           unsent: fixture.unsent,
-          sends: new SendScheduler({ clock: time, timers: time, files: null }),
+          sends: fixture.sends,
           onClose: () => fixture.closed++,
         })
         fixture.connection.begin()
@@ -711,3 +712,22 @@ for (const event of ['arrives', 'gets memory for its response'] as const) {
     assert.deepEqual([seen, calls.length], [[0], 1])
   })
 }
+
+test('a large response goes ahead of the clients that wait to send only if it is for a broker', async (t) => {
+  for (const isOfBroker of [true, false]) {
+    const fixture = await Fixture.open()
+    Object.defineProperty(fixture.connection, 'isOfBroker', { value: isOfBroker })
+    const write = t.mock.method(fixture.socket, 'write')
+    let wasAhead: boolean | null = null
+    const send = (): number => {
+      wasAhead = write.mock.callCount() > 0
+      return 0
+    }
+    fixture.handle = () => {
+      fixture.sends.add({ send }, 'clients')
+      return replyOf(900_000)
+    }
+    await fixture.send(1)
+    assert.deepEqual([wasAhead, fixture.arrived()], [isOfBroker, [1]])
+  }
+})

@@ -28,6 +28,8 @@ interface Script {
   readonly principalOf?: () => string | null
   /** Makes it a SASL listener. */
   readonly next?: () => SaslStep | Promise<SaslStep>
+  /** Default: no limit. */
+  readonly idleMsMax?: number
 }
 
 const ANN: SaslStep = { challenge: Buffer.from('welcome'), user: 'ann' }
@@ -36,7 +38,7 @@ const LIMIT = { name: 'logins', used: 1, max: 2 }
 const SETTLED_MS = 1_000
 
 /** A listener with one client. `served` has the principal of each request, and `audited` a line for each login. */
-async function connected({ principalOf, next }: Script) {
+async function connected({ principalOf, next, idleMsMax = -1 }: Script) {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const accepted = deferred<Connection>()
@@ -59,7 +61,7 @@ async function connected({ principalOf, next }: Script) {
     { mechanism, failure }: { mechanism: string; failure: string | null },
   ) => void audited.push(`${principal} ${mechanism}: ${failure}`)
   const mechanism = { name: 'SCRIPT', begin: () => ({ next }), limit: () => LIMIT }
-  const config = brokerConfig({ 'connections.max.idle.ms': '-1' })
+  const config = brokerConfig({ 'connections.max.idle.ms': `${idleMsMax}` })
   const limits = new ConnectionLimits()
   const replyBytes = new ByteBudget('replies', 1_000_000)
   const listener = await BrokerListener.open({
@@ -146,6 +148,14 @@ test('the authentication timeout begins when the handshake has ended, and its ex
   assert.equal(client.ended, false)
   await time.run(2 * AUTH_MS_MAX)
   assert.deepEqual([client.ended, limits.closed.authentication_timeout.value], [true, 1])
+})
+
+test('a connection that is both idle and overdue for its authentication is counted once', async () => {
+  const { time, client, limits } = await connected({ next: () => ANN, idleMsMax: AUTH_MS_MAX })
+  time.stall(3 * AUTH_MS_MAX)
+  await time.run(1)
+  const { authentication_timeout: overdue, idle } = limits.closed
+  assert.deepEqual([client.ended, overdue.value, idle.value], [true, 1, 0])
 })
 
 test('a malformed frame is a failed login only before the client has authenticated', async () => {
