@@ -47,6 +47,11 @@ test('brokers and topics of the wrong type are rejected with an error that shows
   }
 })
 
+test('a name that resembles only an internal option is ignored', () => {
+  const options = { onLog: 1, onTopic: 1, isSingle: 1 }
+  assert.deepEqual(checkOptions('Producer', options), Object.keys(options))
+})
+
 test('rejects an unknown option and suggests the closest name', async () => {
   const { open } = await fakeCluster()
   const client = await open()

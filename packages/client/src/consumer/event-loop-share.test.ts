@@ -38,3 +38,16 @@ for (const [name, open] of Object.entries(CONSUMERS)) {
     })
   }
 }
+
+test('a member yields to the event loop before it reports the error of a slow synchronous handler', async () => {
+  const { time, join } = await classicFixture()
+  const consumer = await join()
+  const happened: string[] = []
+  const reading = consumer.forEach(() => {
+    time.stall(30)
+    time.endOfTurn(() => happened.push('other work'))
+    throw new Error('rejected')
+  })
+  await time.until(reading.catch((error: Error) => happened.push(error.message)))
+  assert.deepEqual(happened, ['other work', 'rejected'])
+})

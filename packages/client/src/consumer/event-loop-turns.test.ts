@@ -125,3 +125,17 @@ test('a handler that blocks after a long chain of promises still gets a turn bef
   await time.until(Promise.all(['a', 'b', 'c'].map(handle)))
   assert.deepEqual(events.slice(0, 5), ['a', 'turn', 'b', 'turn', 'c'])
 })
+
+test('what the response to a renewal has started takes effect before the next record', async () => {
+  const time = new FakeTime()
+  let isRevoked = false
+  const rebalance = async (): Promise<void> => {
+    for (let step = 0; step < 50; step++) await Promise.resolve()
+    isRevoked = true
+  }
+  const catchUp = (): Promise<void> => time.sleep(5).then(() => void rebalance())
+  const share = new EventLoopShare({ clock: time, timers: time }, { isBehind: () => false, catchUp })
+  share.begin()
+  time.stall(100)
+  assert.equal(await time.until(share.next()!.then(() => isRevoked)), true)
+})

@@ -6,7 +6,8 @@ import { fakeCluster, settled } from '../testing/fake-broker.ts'
 import { Fetcher } from './fetcher.ts'
 import { PartitionPosition } from './partition-position.ts'
 
-test('a partition that fills the fetch buffer does not delay fetches for other partitions', async () => {
+/** A fetcher whose buffer is full with one record. Each fetch returns one for both partitions, but the first `emptyCount` have none for partition 1. */
+async function fixture({ emptyCount = 0 } = {}) {
   const { time, open, broker } = await fakeCluster({ partitions: 2 })
   broker.on(Fetch, ({ topics }) => ({
     responses: topics.map(({ topicId, partitions }) => ({
@@ -17,7 +18,7 @@ test('a partition that fills the fetch buffer does not delay fetches for other p
           errorCode: 0,
           highWatermark: 99,
           abortedTransactions: null,
-          records: record(fetchOffset),
+          records: partitionIndex === 0 || broker.count(Fetch) > emptyCount ? record(fetchOffset) : Buffer.alloc(0),
         }
       }),
     })),
@@ -29,6 +30,20 @@ test('a partition that fills the fetch buffer does not delay fetches for other p
     [0, 1].map((partition) => new PartitionPosition({ topic: 't', partition, offset: 0, untilOffset: Infinity })),
   )
   const next = async () => (await fetcher.next({ ends: false }))!
+  return { time, broker, fetcher, next }
+}
+
+test('a full buffer stops the fetches while the reader is busy', async () => {
+  const { time, broker, fetcher, next } = await fixture({ emptyCount: 2 })
+  await settled(time, next())
+  await time.run(1_000)
+  assert.equal(broker.count(Fetch), 2)
+  assert.equal((await settled(time, next())).partition, 1)
+  await fetcher[Symbol.asyncDispose]()
+})
+
+test('a partition that fills the fetch buffer does not delay fetches for other partitions', async () => {
+  const { time, fetcher, next } = await fixture()
   const retained = await settled(time, next())
   let last = await settled(time, next())
   assert.notEqual(retained.partition, last.partition)

@@ -2,9 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
+import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { settled } from '../testing/fake-broker.ts'
 import { classicFixture, END, partitionsOf, take } from '../testing/group-fixture.ts'
 import type { ConsumerRecord } from './fetched-batch.ts'
+import { encodeAssignment } from './group/consumer-protocol.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
@@ -211,4 +214,19 @@ test('seek rejects after a fatal member error instead of being silently ignored'
   await it.time.run(20_000)
   await assert.rejects(it.consumer.seek(0), { name: 'ProcessingTimeoutError' })
   await settled(it.time, it.consumer.leave(), 1000)
+})
+
+test('a seek before the first assignment does not wait for the committed offsets', async () => {
+  const it = await classicFixture()
+  const synced = deferred<void>()
+  it.broker.on(SyncGroup, async () => {
+    await synced.promise
+    return { errorCode: 0, assignment: encodeAssignment(partitionsOf(0)) }
+  })
+  it.broker.on(OffsetFetch, () => null)
+  const consumer = await it.join()
+  const seeking = consumer.seek(4)
+  synced.resolve()
+  await settled(it.time, seeking, 100)
+  assert.deepEqual(consumer.assignment, [{ topic: 't', partition: 0, offset: 4 }])
 })

@@ -262,3 +262,33 @@ test('releases the record regardless of the value that the handler throws', asyn
   await it.time.run(300)
   assert.equal(it.client.metrics().eventCounts['record-released'], 3)
 })
+
+test('a record that has waited for the event loop reaches no handler after the signal has aborted', async () => {
+  await using it = await fixture()
+  const stop = new AbortController()
+  const started: number[] = []
+  const handler = ({ offset }: ShareRecord): void => {
+    started.push(offset)
+    it.time.stall(30)
+    it.time.endOfTurn(() => stop.abort(new Error('enough')))
+  }
+  await assert.rejects(settled(it.time, it.consumer.forEach(handler, { signal: stop.signal }), 1_000), /enough/)
+  assert.deepEqual(started, [0])
+})
+
+test('a record reaches no handler if its lock expires while the consumer catches up after a stall', async () => {
+  await using it = await fixture()
+  const started: number[] = []
+  const stalled = deferred<void>()
+  const handler = ({ offset }: ShareRecord): void => {
+    if (started.push(offset) === 1) it.time.stall(LOCK_MS - 50)
+    stalled.resolve()
+  }
+  it.consumer.forEach(handler).catch(() => undefined)
+  await it.time.until(stalled.promise)
+  // The responses arrive after the locks have expired, and before the next periodic check.
+  await it.time.run(100)
+  for (let count = 0; count < it.requestLog.length; count++) await it.respond({ partition: 'INVALID_RECORD_STATE' })
+  await it.time.run(10)
+  assert.deepEqual(started, [0])
+})

@@ -6,7 +6,7 @@ import { type ErrorName, errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { readRecords } from '@ottla/protocol/records'
-import { DeliveryTimeoutError } from '../errors.ts'
+import { DeliveryTimeoutError, OverloadError } from '../errors.ts'
 import { FakeLog, fakeCluster, metadataResponse, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { Producer } from './producer.ts'
 import type { ProducerOptions } from './producer-options.ts'
@@ -238,4 +238,41 @@ test('the batches after a large atomic call keep to their size limit', async () 
     await outcomes([sendAtomic(values), ...sendEach(values)])
     assert.equal(broker.count(Produce), 1 + round * 6)
   }
+})
+
+test('a stored batch is not stored again if the retry of the batch before it is rejected', async () => {
+  const { log, script, sendEach, sendAtomic, outcomes } = await fixture({ batchBytesMax: 200 })
+  let responses = 0
+  script.losesResponse = () => {
+    script.isInvalid = (value) => value === 'a'
+    return ++responses <= 2
+  }
+  const later = ['x', 'y'].map((letter) => letter.repeat(100))
+  const results = await outcomes([...sendEach(['a', 'b', 'c']), sendAtomic(later)], 5000)
+  assert.deepEqual([log.values, results.at(-1)], [['first', 'a', 'b', 'c', ...later], 4])
+})
+
+test('a single attempt that lingers does not end because another partition has no leader', async () => {
+  const { time, broker, open } = await fakeCluster({ partitions: 2 })
+  const metadata = metadataResponse({ names: ['t'], partitions: 2 })
+  metadata.topics[0]!.partitions[1]!.leaderId = -1
+  broker.on(Metadata, () => metadata)
+  broker.on(Produce, () => ({
+    responses: [{ name: 't', topicId: TOPIC_ID, partitionResponses: [{ index: 0, errorCode: 0, baseOffset: 0 }] }],
+  }))
+  const producer = new Producer(await open(), { isSingleAttempt: true, lingerMs: 2000 })
+  const [led, leaderless] = [0, 1].map((partition) => producer.send('t', { partition, value: 'v' }))
+  led!.catch(() => {})
+  await assert.rejects(settled(time, leaderless!, 1000), DeliveryTimeoutError)
+  await settled(time, led!, 2000)
+})
+
+test('atomic calls wait for a full buffer, and their number is bounded', async () => {
+  const { log, sendAtomic, outcomes } = await fixture({ bufferBytesMax: 500, waitingSendsMax: 2 })
+  const results = await outcomes([1, 2, 3, 4].map(() => sendAtomic(['x'.repeat(300), 'y'.repeat(300)])))
+  assert.deepEqual(
+    results.map((result) => result instanceof OverloadError || result),
+    [1, 3, 5, true],
+  )
+  assert.equal(log.values.length, 7)
 })

@@ -117,6 +117,20 @@ for (const version of [1, 2] as const) {
     assert.deepEqual(id.committed, ['a', 'b', 'c'])
   })
 
+  test(`version ${version}: the sequence errors behind a batch that is retried do not abort the transaction`, async () => {
+    const { time, producer, id, script } = await transactionFixture(version, { batchBytesMax: 120 })
+    let count = 0
+    script.before = (api) => (api === 'Produce' && ++count === 2 ? 'NOT_ENOUGH_REPLICAS' : null)
+    const values = Array.from({ length: 30 }, (_, index) => `value ${index}`)
+    const records = values.map((value) => ({ partition: 0, value }))
+    await settled(
+      time,
+      producer.transaction((tx) => tx.sendBatch('t', records)),
+      5000,
+    )
+    assert.deepEqual(id.committed, values)
+  })
+
   test(`version ${version}: the loss of any single response does not change the outcome`, async () => {
     for (const lost of [
       'InitProducerId',

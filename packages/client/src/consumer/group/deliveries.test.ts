@@ -48,3 +48,21 @@ test('partitions are handled concurrently unless one has failed', async () => {
   await time.run(500)
   assert.deepEqual(begun.sort(), [0, 1, 2])
 })
+
+test('a handler gets no further record if the lease has run out in a step that is too short to yield after', async () => {
+  const { time, broker, script, join } = await classicFixture()
+  script.assigned = partitionsOf(0)
+  const consumer = await join({ sessionTimeoutMs: SESSION_MS })
+  const offsets: number[] = []
+  void consumer.forEach(async ({ offset }) => {
+    offsets.push(offset)
+    broker.hang()
+    // Time passes only in the synchronous steps, so the lease's timer has not fired when the handler returns.
+    while (consumer.isAssignmentCurrent) {
+      await time.sleep(0)
+      time.stall(10)
+    }
+  })
+  await time.run(2 * SESSION_MS)
+  assert.deepEqual(offsets, [0])
+})

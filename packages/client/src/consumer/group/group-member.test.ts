@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { deferred } from '@ottla/base'
+import { errorCode } from '@ottla/protocol'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
+import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { classicFixture, END, nextFixture, partitionsOf } from '../../testing/group-fixture.ts'
 import { JOIN_QUIET_MS } from './predecessor.ts'
@@ -73,4 +76,26 @@ test('a classic member whose coordinator has moved looks it up, and keeps its ge
   })
   await time.run(60_000)
   assert.deepEqual([happened(), consumer.isAssignmentCurrent], [[], true])
+})
+
+test('a late response to a heartbeat does not renew the session of a member that the group has removed', async () => {
+  const { time, broker, script, join } = await classicFixture()
+  const consumer = await join({ autoCommit: false, heartbeatIntervalMs: 1_000 })
+  const [joined, beaten] = [deferred<void>(), deferred<void>()]
+  const removed = { errorCode: errorCode('UNKNOWN_MEMBER_ID'), protocolName: '', leader: '', memberId: '', members: [] }
+  broker.on(JoinGroup, () => joined.promise.then(() => removed))
+  script.heartbeat = 'REBALANCE_IN_PROGRESS'
+  await time.run(2_000)
+  broker.on(Heartbeat, async ({ memberId }) => {
+    await beaten.promise
+    return { errorCode: errorCode(memberId === '' ? 'UNKNOWN_MEMBER_ID' : 'REBALANCE_IN_PROGRESS') }
+  })
+  await time.run(2_000)
+  const states = [consumer.isAssignmentCurrent]
+  for (const response of [joined, beaten]) {
+    response.resolve()
+    await time.settle()
+    states.push(consumer.isAssignmentCurrent)
+  }
+  assert.deepEqual(states, [true, false, false])
 })
