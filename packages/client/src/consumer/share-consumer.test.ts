@@ -292,3 +292,34 @@ test('a record reaches no handler if its lock expires while the consumer catches
   await it.time.run(10)
   assert.deepEqual(started, [0])
 })
+
+test('a record that has waited for the event loop reaches no handler after the consumer has begun to leave', async () => {
+  await using it = await fixture()
+  const started: number[] = []
+  const handler = ({ offset }: ShareRecord): void => {
+    started.push(offset)
+    it.time.stall(30)
+    it.time.endOfTurn(() => void it.consumer.leave())
+  }
+  await settled(it.time, it.consumer.forEach(handler), 7_000)
+  assert.deepEqual(started, [0])
+})
+
+test('after a stall, the next handler waits until the locks of the remaining records are renewed', async () => {
+  await using it = await fixture()
+  const started: number[] = []
+  const stalled = deferred<void>()
+  const handler = ({ offset }: ShareRecord): void => {
+    if (started.push(offset) === 1) it.time.stall(LOCK_MS / 2)
+    stalled.resolve()
+  }
+  it.consumer.forEach(handler).catch(() => undefined)
+  await it.time.until(stalled.promise)
+  for (const request of ['0-0 accept', '1-2 renew']) {
+    await it.time.run(10)
+    assert.deepEqual([started, it.requestLog.at(-1)], [[0], request])
+    await it.respond(null)
+  }
+  await it.time.run(10)
+  assert.deepEqual(started, [0, 1, 2])
+})

@@ -5,6 +5,7 @@ import { seededRandom } from '@ottla/base'
 import { type ErrorName, errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { readRecords } from '@ottla/protocol/records'
 import { DeliveryTimeoutError, OverloadError } from '../errors.ts'
 import { FakeLog, fakeCluster, metadataResponse, settled, TOPIC_ID } from '../testing/fake-broker.ts'
@@ -240,32 +241,91 @@ test('the batches after a large atomic call keep to their size limit', async () 
   }
 })
 
-test('a stored batch is not stored again if the retry of the batch before it is rejected', async () => {
-  const { log, script, sendEach, sendAtomic, outcomes } = await fixture({ batchBytesMax: 200 })
+for (const values of [['a'], ['a', 'b', 'c']]) {
+  test(`a stored batch is not stored again if the retry of the batch [${values}] before it is rejected`, async () => {
+    const { log, script, sendEach, sendAtomic, outcomes } = await fixture({ batchBytesMax: 200 })
+    let responses = 0
+    script.losesResponse = () => {
+      script.isInvalid = (value) => value === 'a'
+      return ++responses <= 2
+    }
+    const later = ['x', 'y'].map((letter) => letter.repeat(100))
+    const results = await outcomes([...sendEach(values), sendAtomic(later)], 5000)
+    assert.deepEqual([log.values, results.at(-1)], [['first', ...values, ...later], 1 + values.length])
+  })
+}
+
+test('after a lost response, a call is known not to be stored once another part of its batch is', async () => {
+  const { script, sendEach, outcomes } = await fixture()
   let responses = 0
-  script.losesResponse = () => {
-    script.isInvalid = (value) => value === 'a'
-    return ++responses <= 2
-  }
-  const later = ['x', 'y'].map((letter) => letter.repeat(100))
-  const results = await outcomes([...sendEach(['a', 'b', 'c']), sendAtomic(later)], 5000)
-  assert.deepEqual([log.values, results.at(-1)], [['first', 'a', 'b', 'c', ...later], 4])
+  Object.assign(script, { namesRecords: false, losesResponse: () => ++responses === 1 })
+  const [valid, invalid] = await outcomes(sendEach(['a', 'bad']), 5000)
+  assert.deepEqual([valid, invalid instanceof RejectedBatchError], [1, true])
 })
 
-test('a single attempt that lingers does not end because another partition has no leader', async () => {
-  const { time, broker, open } = await fakeCluster({ partitions: 2 })
-  const metadata = metadataResponse({ names: ['t'], partitions: 2 })
-  metadata.topics[0]!.partitions[1]!.leaderId = -1
-  broker.on(Metadata, () => metadata)
-  broker.on(Produce, () => ({
-    responses: [{ name: 't', topicId: TOPIC_ID, partitionResponses: [{ index: 0, errorCode: 0, baseOffset: 0 }] }],
-  }))
-  const producer = new Producer(await open(), { isSingleAttempt: true, lingerMs: 2000 })
-  const [led, leaderless] = [0, 1].map((partition) => producer.send('t', { partition, value: 'v' }))
-  led!.catch(() => {})
-  await assert.rejects(settled(time, leaderless!, 1000), DeliveryTimeoutError)
-  await settled(time, led!, 2000)
+test('a record that an INVALID_TIMESTAMP response lists for another reason fails with its own error', async () => {
+  const { broker, sendEach, outcomes } = await fixture()
+  const reasons: Record<string, string> = { old: 'Timestamp 5 is out of range', keyless: 'The record has no key' }
+  broker.on(Produce, ({ topicData }) => {
+    const values = Array.from(readRecords(topicData[0]!.partitionData[0]!.records!), ({ value }) => String(value))
+    const recordErrors = values.map((value, batchIndex) => ({ batchIndex, batchIndexErrorMessage: reasons[value]! }))
+    const code = errorCode(values.includes('old') ? 'INVALID_TIMESTAMP' : 'INVALID_RECORD')
+    const partitionResponses = [{ index: 0, baseOffset: -1, errorCode: code, recordErrors }]
+    return { responses: [{ name: 't', topicId: TOPIC_ID, partitionResponses }] }
+  })
+  const results = await outcomes(sendEach(['keyless', 'old']))
+  assert.deepEqual(
+    results.map((result) => (result as RejectedBatchError).error),
+    ['INVALID_RECORD', 'INVALID_TIMESTAMP'],
+  )
 })
+
+const STORED = {
+  responses: [{ name: 't', topicId: TOPIC_ID, partitionResponses: [{ index: 0, errorCode: 0, baseOffset: 0 }] }],
+}
+
+for (const [what, leaderId] of [
+  ['no leader', -1],
+  ['an unreachable leader', 2],
+] as const) {
+  test(`a single attempt that lingers does not end because another partition has ${what}`, async () => {
+    const { time, broker, open } = await fakeCluster({ partitions: 2 })
+    const metadata = metadataResponse({ names: ['t'], partitions: 2 })
+    metadata.brokers.push({ nodeId: 2, host: 'broker', port: 9093 })
+    metadata.topics[0]!.partitions[1]!.leaderId = leaderId
+    broker.on(Metadata, () => metadata)
+    broker.on(Produce, () => STORED)
+    const producer = new Producer(await open(), { isSingleAttempt: true, lingerMs: 2000 })
+    const [lingering, failing] = [0, 1].map((partition) => producer.send('t', { partition, value: 'v' }))
+    lingering!.catch(() => {})
+    await assert.rejects(settled(time, failing!, 1000), DeliveryTimeoutError)
+    await settled(time, lingering!, 2000)
+  })
+}
+
+test('a single attempt that is in flight gets its response, even if the partition loses its leader meanwhile', async () => {
+  const { time, broker, open } = await fakeCluster()
+  broker.on(Produce, () => time.sleep(5000).then(() => STORED))
+  const client = await open()
+  const sending = new Producer(client, { isSingleAttempt: true }).send('t', { value: 'v' })
+  await time.run(100)
+  const metadata = metadataResponse({ names: ['t'], partitions: 1 })
+  Object.assign(metadata.topics[0]!.partitions[0]!, { leaderId: -1, leaderEpoch: 1 })
+  broker.on(Metadata, () => metadata)
+  await settled(time, client.metadata.refresh({}))
+  assert.equal((await settled(time, sending, 5000)).offset, 0)
+})
+
+for (const api of [Metadata, InitProducerId]) {
+  test(`a single attempt ends if ${api.name} gets no response`, async () => {
+    const { time, broker, open } = await fakeCluster()
+    broker.on(Produce, () => STORED)
+    const producer = new Producer(await open(), { isSingleAttempt: true })
+    broker.on(api, () => 'hang-up')
+    const sending = Promise.allSettled([producer.send('t', { value: 'v' })])
+    assert.equal((await settled(time, sending, 10_000))[0].status, 'rejected')
+  })
+}
 
 test('atomic calls wait for a full buffer, and their number is bounded', async () => {
   const { log, sendAtomic, outcomes } = await fixture({ bufferBytesMax: 500, waitingSendsMax: 2 })

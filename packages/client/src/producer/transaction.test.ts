@@ -35,3 +35,19 @@ test('passing a non-array to sendBatch fails the transaction', async () => {
     await transaction.settled()
   }
 })
+
+test('a transaction waits for an atomic call, and fails with it', async () => {
+  const taken: Delivery[] = []
+  const transaction = new Transaction({
+    take: (_topic, _records, delivery) => void taken.push(delivery),
+    commitOffsets: async () => {},
+  })
+  const records = ['a', 'b'].map((value) => ({ partition: 0, value }))
+  void transaction.sendAtomic('t', records)
+  const failure = transaction.settled().then(() => transaction.failure)
+  for (let step = 0; step < 10; step++) await Promise.resolve()
+  const error = new Error('Too large')
+  taken[0]!.failed(error, records.length)
+  assert.equal(await failure, error)
+  await assert.rejects(transaction.sendAtomic('t', records), error)
+})

@@ -99,3 +99,38 @@ test('a late response to a heartbeat does not renew the session of a member that
   }
   assert.deepEqual(states, [true, false, false])
 })
+
+for (const [why, options, stallMs] of [
+  ['the application commits its offsets itself', { onLost: undefined as never, autoCommit: false }, 60_000],
+  ['onLost may have discarded the results', {}, 60_000],
+  ['it was removed before its session had run out', { onLost: undefined as never }, 0],
+] as const) {
+  test(`a member that gets a lost partition back redelivers its uncommitted records if ${why}`, async () => {
+    const { time, script, join } = await classicFixture()
+    script.assigned = partitionsOf(0)
+    const consumer = await join({ autoCommit: { everyMs: 600_000 }, ...options })
+    let handled = 0
+    void consumer.forEach(() => void handled++)
+    await time.run(100)
+    time.stall(stallMs)
+    script.heartbeat = 'UNKNOWN_MEMBER_ID'
+    await time.run(10_000)
+    assert.equal(handled, 2 * END)
+  })
+}
+
+test('the assignment of a fenced member is not current while it waits to rejoin', async () => {
+  const { time, broker, join } = await nextFixture()
+  const consumer = await join()
+  assert.equal(consumer.isAssignmentCurrent, true)
+  const fenced = {
+    errorCode: errorCode('FENCED_MEMBER_EPOCH'),
+    memberId: null,
+    memberEpoch: 0,
+    heartbeatIntervalMs: 0,
+    assignment: null,
+  }
+  broker.on(ConsumerGroupHeartbeat, ({ memberEpoch }) => (memberEpoch === 0 ? null : fenced))
+  await time.run(2_000)
+  assert.equal(consumer.isAssignmentCurrent, false)
+})

@@ -222,6 +222,31 @@ test('a commit does not join a request that was already sent', async () => {
   )
 })
 
+test('a commit with its own timeout keeps its place between commits that could share a request', async () => {
+  const commitLate = ({ commits }: Member): void => {
+    void commits.commit([at(9)], { onStored: () => {}, timeoutMs: 500 })
+    void commits.commit([at(10)], { onStored: () => {} })
+  }
+  const { log } = await run({ commits: [[at(5)], [at(8)]], answers: [after(commitLate, 'NONE')] })
+  assert.deepEqual(
+    log.filter((event) => event.startsWith('send')),
+    [SENT, 'send 8 as 3 at 0', 'send 9 as 3 at 0', 'send 10 as 3 at 0'],
+  )
+})
+
+test('a commit after a rejoin does not share the failure of those from before the partitions were lost', async () => {
+  const commitAgain = (member: Member): void => {
+    lose(member)
+    rejoin(member)
+    member.commits.commit([at(9)], { onStored: () => {} }).catch(() => {})
+  }
+  const { log } = await run({ commits: [[at(5)], [at(8)]], answers: [after(commitAgain, 'NONE')] })
+  assert.deepEqual(
+    log.filter((event) => event.startsWith('send')),
+    [SENT, 'send 9 as 4 at 0'],
+  )
+})
+
 test('underWay resolves when the last commit has ended, even with a failure', async () => {
   const { idleMs } = await run({ commits: [[at(5)], [at(9)]], answers: [BUSY, 'NONE', BUSY, 'ILLEGAL_GENERATION'] })
   assert.equal(idleMs, 200)
