@@ -74,6 +74,12 @@ for (const [prefix, isPassed] of [
   })
 }
 
+test('a ticket above the size limit does not reach the library', async () => {
+  const { kerberos, first, next } = await start()
+  await assert.rejects(next(Buffer.concat([first], TOKEN_BYTES_MAX + 1)), { reason: /the token is larger than/ })
+  assert.ok(!kerberos.calls.includes('accept'))
+})
+
 test('a keytab without the broker’s key fails the start, and closes the library', async () => {
   const kerberos = new FakeKerberos(new FakeTime())
   await assert.rejects(gssapi(kerberos.open(), { key: KEY, rulesText: () => 'DEFAULT' }), GssapiError)
