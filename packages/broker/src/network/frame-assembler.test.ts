@@ -442,10 +442,10 @@ test('bytes that are buffered when the budget is replaced are charged to the new
   const fixture = new Fixture()
   const next = frameOf('next')
   fixture.taken = 1
-  fixture.push(Buffer.concat([frameOf('login'), next]))
+  fixture.push(Buffer.concat([frameOf('first'), next]))
   const share = new ByteBudget('frames', 1_000_000)
   fixture.assembler.allow({ frameBytesMax: FRAME_BYTES_MAX, share })
   assert.deepEqual([fixture.share.usedBytes, share.usedBytes], [0, next.length])
   fixture.assembler.ready()
-  assert.deepEqual([fixture.frames, share.usedBytes], [['login', 'next'], 0])
+  assert.deepEqual([fixture.frames, share.usedBytes], [['first', 'next'], 0])
 })

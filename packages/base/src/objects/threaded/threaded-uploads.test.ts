@@ -252,7 +252,7 @@ test('a file that was renamed or replaced is uploaded through its source', async
   assert.equal(thread.starts, 0)
 })
 
-test('files are told apart by inode numbers that a double cannot hold', async (t) => {
+test('files are distinguished by inode numbers that a double cannot hold', async (t) => {
   const { store, thread, file, sourceOf } = fixture(t)
   t.mock.method(fs, 'fstatSync', (descriptor: number, options?: { bigint?: boolean }) => {
     const ino = 2n ** 60n + (descriptor === file.descriptor ? 0n : 1n)

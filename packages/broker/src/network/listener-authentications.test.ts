@@ -1,4 +1,4 @@
-/** How a listener treats, counts and audits the ways in which a login ends. The handshakes and the mechanisms are scripted. */
+/** How a listener treats, counts and audits the ways in which an authentication ends. The handshakes and the mechanisms are scripted. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ByteBudget, deferred } from '@ottla/base'
@@ -33,11 +33,11 @@ interface Script {
 }
 
 const ANN: SaslStep = { challenge: Buffer.from('welcome'), user: 'ann' }
-const LIMIT = { name: 'logins', used: 1, max: 2 }
+const LIMIT = { name: 'exchanges', used: 1, max: 2 }
 /** Longer than `connection.failed.authentication.delay.ms`. */
 const SETTLED_MS = 1_000
 
-/** A listener with one client. `served` has the principal of each request, and `audited` a line for each login. */
+/** A listener with one client. `served` has the principal of each request, and `audited` a line for each attempt. */
 async function connected({ principalOf, next, idleMsMax = -1 }: Script) {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
@@ -56,7 +56,7 @@ async function connected({ principalOf, next, idleMsMax = -1 }: Script) {
     return { reply: null }
   }
   const audited: string[] = []
-  const login = (
+  const audit = (
     { principal }: ClientIdentity,
     { mechanism, failure }: { mechanism: string; failure: string | null },
   ) => void audited.push(`${principal} ${mechanism}: ${failure}`)
@@ -74,7 +74,7 @@ async function connected({ principalOf, next, idleMsMax = -1 }: Script) {
     config: () => config,
     limits,
     requests: { handle },
-    audit: { login },
+    audit: { login: audit },
     authorizer: allowAll,
     logger: new MemoryLogger(),
     frames: new RequestMemory(new ByteBudget('frames', 1_000_000)),
@@ -100,7 +100,7 @@ async function connected({ principalOf, next, idleMsMax = -1 }: Script) {
       client.send(Metadata, 4, { topics: [] })
       await time.run(SETTLED_MS)
       const { logins, failedLogins } = limits.outcomes
-      return { served, audited, logins: logins.value, failures: failedLogins.value, isClosed: client.ended }
+      return { served, audited, successes: logins.value, failures: failedLogins.value, isClosed: client.ended }
     },
   }
 }
@@ -108,11 +108,11 @@ async function connected({ principalOf, next, idleMsMax = -1 }: Script) {
 const succeeded = (mechanism: string) => ({
   served: ['User:ann'],
   audited: [`User:ann ${mechanism}: null`],
-  logins: 1,
+  successes: 1,
   failures: 0,
   isClosed: false,
 })
-const failed = (line: string) => ({ served: [], audited: [line], logins: 0, failures: 1, isClosed: true })
+const failed = (line: string) => ({ served: [], audited: [line], successes: 0, failures: 1, isClosed: true })
 const TLS_FAILED = failed('User:ANONYMOUS TLS: the handshake or the certificate was rejected')
 
 for (const [what, principalOf, expected] of [
@@ -127,7 +127,7 @@ for (const [what, principalOf, expected] of [
   })
 }
 
-test('a failed handshake is a failed login, and a lost connection is none', async () => {
+test('a failed handshake is a failed authentication, and a lost connection is none', async () => {
   for (const [error, expected] of [
     [new HandshakeError('No shared cipher', 'ERR_SSL_NO_SHARED_CIPHER'), TLS_FAILED],
     [new Error('Reset'), { ...TLS_FAILED, audited: [], failures: 0 }],
@@ -158,7 +158,7 @@ test('a connection that is both idle and overdue for its authentication is count
   assert.deepEqual([client.ended, overdue.value, idle.value], [true, 1, 0])
 })
 
-test('a malformed frame is a failed login only before the client has authenticated', async () => {
+test('a malformed frame is a failed authentication only before the client has authenticated', async () => {
   const unauthenticated = 'User:ANONYMOUS SASL: the broker closed the connection before the client had authenticated'
   for (const [script, expected] of [
     [{ next: () => ANN }, failed(unauthenticated)],
@@ -170,7 +170,7 @@ test('a malformed frame is a failed login only before the client has authenticat
   }
 })
 
-test('an unsupported mechanism is a failed login', async () => {
+test('an unsupported mechanism is a failed authentication', async () => {
   const { client, outcome, listener } = await connected({ next: () => ANN })
   client.send(SaslHandshake, 1, { mechanism: 'OTHER' })
   const line = 'User:ANONYMOUS SASL: unsupported SASL mechanism "OTHER"; enabled mechanisms are SCRIPT'
@@ -206,7 +206,7 @@ for (const [what, error, response, expected] of [
   })
 }
 
-test('a client that has left while an asynchronous mechanism works does not log in', async () => {
+test('a client that has left while an asynchronous mechanism works is not authenticated', async () => {
   const step = deferred<SaslStep>()
   const { time, client, socket, outcome } = await connected({ next: () => step.promise })
   await client.request(SaslHandshake, 1, { mechanism: 'SCRIPT' })
@@ -215,7 +215,7 @@ test('a client that has left while an asynchronous mechanism works does not log 
   socket.destroy()
   await time.settle()
   step.resolve(ANN)
-  assert.deepEqual(await outcome(), { served: [], audited: [], logins: 0, failures: 0, isClosed: true })
+  assert.deepEqual(await outcome(), { served: [], audited: [], successes: 0, failures: 0, isClosed: true })
 })
 
 test('after a handshake of version 0, a token and its challenge are bare frames, and a rejection has no response', async () => {
