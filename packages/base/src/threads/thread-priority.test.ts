@@ -23,7 +23,7 @@ test('lowers the priority of the calling thread only', {
   assert.deepEqual([priority, os.getPriority()], [Math.min(before + 10, 19), before])
 })
 
-test('only the thread of background jobs has a lower priority, which leaves it a third of a busy core', {
+test('only the thread of background jobs has a lower priority', {
   skip: process.platform !== 'linux' && 'only Linux has per-thread priorities',
 }, async () => {
   // On Linux, the priority of process 0 is that of the calling thread.

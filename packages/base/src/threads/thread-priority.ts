@@ -3,7 +3,7 @@ import { fs, os } from '../node-modules.ts'
 
 /** What each kind of thread adds to the nice value of its process. */
 const NICE = {
-  /** Compaction and uploads must keep up with the writes, or the disk fills. They get a third of a core that requests keep busy. */
+  /** Compaction and uploads must keep up with the writes, or the disk fills. They get up to a third of a core that requests keep busy. */
   backgroundWork: 3,
   /** The console and similar services get a tenth. */
   service: 10,
