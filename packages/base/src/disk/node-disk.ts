@@ -285,7 +285,8 @@ function readAll(fd: number, into: Uint8Array, position: number): number {
   return done
 }
 
-function readOnce(fd: number, into: Uint8Array, position: number): Promise<number> {
+/** Reads in the thread pool, and may return fewer bytes than fit. */
+export function readOnce(fd: number, into: Uint8Array, position: number): Promise<number> {
   const { promise, resolve, reject } = deferred<number>()
   fs.read(fd, into, 0, into.length, position, (error, count) => (error == null ? resolve(count) : reject(error)))
   return promise

@@ -1,7 +1,6 @@
 /** The thread's side of threaded-uploads.ts. */
 import { assert } from '../../assert.ts'
-import { deferred } from '../../deferred.ts'
-import { fs } from '../../node-modules.ts'
+import { readOnce } from '../../disk/node-disk.ts'
 import type { BackgroundThreadHost } from '../../threads/background-thread.ts'
 import { errorMessageOf } from '../../thrown.ts'
 import type { ObjectSource, ObjectStore } from '../object-store.ts'
@@ -53,7 +52,8 @@ async function outcomeOf(
 async function readAt({ descriptor, fileBytes, rest }: UploadStart, { into, position }: Read): Promise<number> {
   const fromFile = Math.max(0, Math.min(into.length, fileBytes - position))
   for (let done = 0; done < fromFile; ) {
-    const count = await readOnce(descriptor, { into: into.subarray(done, fromFile), position: position + done })
+    // A blocking read of a disk that hangs would also stop the uploads from all other disks.
+    const count = await readOnce(descriptor, into.subarray(done, fromFile), position + done)
     if (count === 0) return done
     done += count
   }
@@ -61,13 +61,4 @@ async function readAt({ descriptor, fileBytes, rest }: UploadStart, { into, posi
   const fromRest = rest.subarray(restAt, restAt + into.length - fromFile)
   into.set(fromRest, fromFile)
   return fromFile + fromRest.length
-}
-
-/** Uses the thread pool, because a blocking read of a disk that hangs would also stop the uploads from all other disks. */
-function readOnce(descriptor: number, { into, position }: Read): Promise<number> {
-  const { promise, resolve, reject } = deferred<number>()
-  fs.read(descriptor, into, 0, into.length, position, (error, count) =>
-    error == null ? resolve(count) : reject(error),
-  )
-  return promise
 }
