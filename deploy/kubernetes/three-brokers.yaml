@@ -275,7 +275,7 @@ spec:
       terminationGracePeriodSeconds: 60
       containers:
         - name: broker
-          image: "localhost/ottla:0.6.0-dev"
+          image: "localhost/ottla:0.7.0-dev"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
