@@ -65,7 +65,9 @@ const REQUESTS = {
 const REPLICATION = {
   ottla_partitions: gauge('Partitions with a replica on this broker.'),
   ottla_offline_partitions: gauge('Partitions whose log has failed on this broker.'),
-  ottla_under_replicated_partitions: gauge('Under-replicated partitions that this broker leads.'),
+  ottla_under_replicated_partitions: gauge(
+    'Under-replicated partitions that this broker leads. Replicas that a move is adding do not count.',
+  ),
   ottla_under_min_isr_partitions: gauge(
     'Partitions that this broker leads and whose ISR is below min.insync.replicas. They reject acks=all.',
   ),

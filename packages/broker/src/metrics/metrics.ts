@@ -308,7 +308,7 @@ function countHeld(partitions: Partitions) {
     if (image.leader === NO_LEADER) held.leaderless++
     if (!isLeader) continue
     const inSync = image.isr.length
-    if (inSync < image.replicas.length) held.underReplicated++
+    if (inSync < image.replicas.length - (image.addingReplicas?.length ?? 0)) held.underReplicated++
     if (inSync < requiredInSync(image, rules.minInSyncReplicas)) held.underMinIsr++
   }
   return held

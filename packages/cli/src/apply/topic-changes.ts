@@ -11,8 +11,8 @@ import {
   type TopicDescription,
 } from '@ottla/client/admin'
 import { canonical, TOPIC_KEYS } from '@ottla/config'
+import { replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
 import { CLUSTER_SPECIFIC_SETTINGS } from '../commands/topic-like.ts'
-import { replicationOf } from '../commands/topic-list.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { countOf } from '../output.ts'
 import type { Change, Planning } from './change.ts'
@@ -20,7 +20,8 @@ import type { DeclaredTopic } from './declaration.ts'
 
 export async function topicChanges(declared: readonly DeclaredTopic[], planning: Planning): Promise<Change[]> {
   const { client, signal, prune } = planning
-  const existing = new Map((await listTopics(client, { signal })).map((topic) => [topic.name, topic]))
+  const listed = await withReassignments(client, await listTopics(client, { signal }), { signal })
+  const existing = new Map(listed.map((topic) => [topic.name, topic]))
   const changes: Change[] = []
   for (const topic of declared) {
     const found = existing.get(topic.name)
@@ -57,14 +58,23 @@ async function creation(declared: DeclaredTopic, { client, signal }: Planning): 
 async function alterations(declared: DeclaredTopic, found: TopicDescription, planning: Planning): Promise<Change[]> {
   throwFirst([found.error])
   const { name, replicationFactor } = declared
-  const replicas = replicationOf(found.partitions)
-  if (replicationFactor !== undefined && replicationFactor !== replicas) {
+  const isAsDeclared = (count: number): boolean => count === (replicationFactor ?? count)
+  let replicas = replicationFactorOf(found.partitions)
+  // A move may have ended between the requests for the topics and for the reassignments.
+  if (!isAsDeclared(replicas)) replicas = await currentFactorOf(name, planning)
+  if (!isAsDeclared(replicas)) {
     throw new CommandError(
       `Cannot apply topic "${name}": its replication factor is ${replicas}, not ${replicationFactor}. ` +
         `To move its data, run: ottla topic alter ${name} --replication-factor ${replicationFactor} --execute`,
     )
   }
   return [...(await settingChanges(declared, found, planning)), ...(await growth(declared, found, planning))]
+}
+
+async function currentFactorOf(name: string, { client, signal }: Planning): Promise<number> {
+  const [topic] = await withReassignments(client, await describeTopics(client, [name], { signal }), { signal })
+  throwFirst([topic!.error])
+  return replicationFactorOf(topic!.partitions)
 }
 
 async function growth(
@@ -125,7 +135,7 @@ function isSame(name: string, reported: string | null | undefined, declared: str
 
 /** Whether the cluster adds this setting by itself. Pruning it would make a second run of the same file change the topic. */
 function isSetByCluster([key, value]: [string, string | null], { isInternal, partitions }: TopicDescription): boolean {
-  if (key === 'min.insync.replicas') return value === '2' && replicationOf(partitions) >= 3
+  if (key === 'min.insync.replicas') return value === '2' && replicationFactorOf(partitions) >= 3
   if (key === 'cleanup.policy') return value === 'compact' && isInternal
   return CLUSTER_SPECIFIC_SETTINGS.test(key)
 }

@@ -42,6 +42,17 @@ test('a throttled plan may change the replication factor, and ends when its move
   assert.equal(await cluster.replicas(), '2,3 3')
 })
 
+test('a move changes no replication factor, makes no partition under-replicated, and does not stop ottla apply', async () => {
+  await using cluster = await fixture()
+  await cluster.stop(3)
+  await cluster.reassign([[3], [1]])
+  assert.equal(await cluster.replicas(), '3,1 1')
+  assert.match(await cluster.ottla('topic list'), /\nt +2 +1\n/)
+  assert.equal(await cluster.ottla('topic list --under-replicated --match t --json'), '[]\n')
+  await cluster.apply('{ name: t, replicationFactor: 1 }')
+  await assert.rejects(cluster.apply('{ name: t, replicationFactor: 2 }'), /its replication factor is 1, not 2/)
+})
+
 for (const [targets, report] of [
   [[[3]], /\n1 reassignment was cancelled\.\n$/],
   [[[3], [3]], /\n2 reassignments were cancelled\.\n$/],

@@ -4,6 +4,7 @@ import { keyOf } from '@ottla/balance'
 import { errorMessageOf } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeConfigs, listLeaderless, listTopics, type TopicDescription } from '@ottla/client/admin'
+import { isUnderReplicated, replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
 import { parseWholeNamePattern } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { json, table } from '../output.ts'
@@ -24,21 +25,28 @@ export interface ListOptions extends BrokerOptions {
 export async function list(context: CommandContext, options: ListOptions): Promise<void> {
   const matchesName = matcherOf(options.match)
   await using client = await context.openClient(options.bootstrap)
-  const all = await listTopics(client, { signal: context.signal })
+  const { signal } = context
+  const all = await listTopics(client, { signal })
   const onlyUnhealthy =
     options.underReplicated === true || options.withoutLeader === true || options.underMinIsr === true
   // Include internal topics when listing only unhealthy partitions.
   const isShown = ({ name, isInternal }: TopicDescription): boolean =>
     matchesName(name) && (options.internal === true || onlyUnhealthy || !isInternal)
-  const topics = all.filter(isShown)
+  const topics = await withReassignments(client, all.filter(isShown), { signal })
   if (onlyUnhealthy) return await listUnhealthy(context, client, { topics, options })
   if (options.json === true) {
     const rows = topics.map(({ name, topicId, isInternal, partitions }) => {
-      return { name, topicId, isInternal, partitions: partitions.length, replicationFactor: replicationOf(partitions) }
+      return {
+        name,
+        topicId,
+        isInternal,
+        partitions: partitions.length,
+        replicationFactor: replicationFactorOf(partitions),
+      }
     })
     return await print(context, json(rows))
   }
-  const rows = topics.map(({ name, partitions }) => [name, partitions.length, replicationOf(partitions)])
+  const rows = topics.map(({ name, partitions }) => [name, partitions.length, replicationFactorOf(partitions)])
   await print(context, table(['TOPIC', 'PARTITIONS', 'REPLICATION'], rows))
 }
 
@@ -59,11 +67,16 @@ async function listUnhealthy(
     partitions.map(({ partition, leader, replicas, isr }) => ({ topic, partition, leader, replicas, isr })),
   )
   const rows = options.withoutLeader === true ? await withConfirmedLeaders(context, client, listed) : listed
-  const found = rows.filter(({ topic, leader, replicas, isr }) => {
+  const behind = new Set(
+    topics.flatMap(({ name: topic, partitions }) =>
+      partitions.filter(isUnderReplicated).map(({ partition }) => keyOf({ topic, partition })),
+    ),
+  )
+  const found = rows.filter(({ topic, partition, leader, isr }) => {
     return (
       (least !== null && isr.length < (least.get(topic) ?? 0)) ||
       (options.withoutLeader === true && leader < 0) ||
-      (options.underReplicated === true && isr.length < replicas.length)
+      (options.underReplicated === true && behind.has(keyOf({ topic, partition })))
     )
   })
   if (options.json === true) return await print(context, json(found))
@@ -101,8 +114,4 @@ async function minInSyncByTopic(
   const resources = topics.map(({ name }) => ({ type: 'topic', name }) as const)
   const described = await describeConfigs(client, resources, { names: [MIN_IN_SYNC], signal })
   return new Map(described.map(({ resource, entries }) => [resource.name, Number(entries[0]?.value ?? 0)]))
-}
-
-export function replicationOf(partitions: TopicDescription['partitions']): number {
-  return partitions[0]?.replicas.length ?? 0
 }

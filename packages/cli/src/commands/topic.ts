@@ -13,6 +13,7 @@ import {
   type Outcome,
   type TopicDescription,
 } from '@ottla/client/admin'
+import { replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
 import { parsePair, UsageError } from '../arguments.ts'
 import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
@@ -21,7 +22,6 @@ import { bytesText, countOf, fields, json, NOTHING_DELETED, table } from '../out
 import { offsetsWherePossible } from '../reading/partition-offsets.ts'
 import { retryChange } from '../retry-change.ts'
 import type { ReassignOptions as ReplicaOptions } from './reassign.ts'
-import { replicationOf } from './topic-list.ts'
 
 const TIERED_TITLES = ['ON DISK FROM', 'COPIED TO', 'ON DISK', 'IN STORE', 'TO COPY']
 
@@ -146,7 +146,7 @@ class NoTopicError extends CommandError {
 
 /** Returns a note if the existing topic differs from the requested partition count or replication factor, and null otherwise. */
 function difference({ name, partitions }: TopicDescription, wanted: CreateOptions): string | null {
-  const replicas = replicationOf(partitions)
+  const replicas = replicationFactorOf(partitions)
   const isWanted =
     (wanted.partitions ?? partitions.length) === partitions.length &&
     (wanted.replicationFactor ?? replicas) === replicas
@@ -159,7 +159,7 @@ async function existing(
   names: readonly string[],
   signal: AbortSignal,
 ): Promise<Map<string, TopicDescription>> {
-  const topics = await describeTopics(client, names, { signal })
+  const topics = await withReassignments(client, await describeTopics(client, names, { signal }), { signal })
   return new Map(topics.filter(({ error }) => error === null).map((topic) => [topic.name, topic]))
 }
 
@@ -177,7 +177,13 @@ async function withCreatedBefore(
     const topic = isNew(outcome) ? now.get(outcome.name) : undefined
     if (topic === undefined) return outcome
     const { name, topicId, partitions } = topic
-    return { name, topicId, partitions: partitions.length, replicationFactor: replicationOf(partitions), error: null }
+    return {
+      name,
+      topicId,
+      partitions: partitions.length,
+      replicationFactor: replicationFactorOf(partitions),
+      error: null,
+    }
   })
 }
 

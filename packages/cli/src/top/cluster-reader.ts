@@ -5,7 +5,13 @@
 import { type Clock, pause } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { describeLogDirs, describeTopics, listOffsets, type TopicDescription } from '@ottla/client/admin'
-import { ClusterMemory, type ClusterState, RESPONSE_MS_MAX, readCluster } from '@ottla/insight/cluster'
+import {
+  ClusterMemory,
+  type ClusterState,
+  RESPONSE_MS_MAX,
+  readCluster,
+  withReassignments,
+} from '@ottla/insight/cluster'
 import { describe } from '@ottla/insight/groups'
 import { NewestRecords } from '@ottla/insight/records'
 import type { GroupSummary } from '@ottla/insight/views'
@@ -111,7 +117,9 @@ export class BrokersReader implements ClusterReader {
   }
 
   async #topic(name: string, shown: Shown | 'all'): Promise<Reading> {
-    const [topic] = await describeTopics(this.#client, [name], { signal: this.#signal })
+    const described = await describeTopics(this.#client, [name], { signal: this.#signal })
+    const mayAsk = () => this.#memory.permissions.allowsOnCluster(this.#client, 'describe')
+    const [topic] = await withReassignments(this.#client, described, { signal: this.#signal, mayAsk })
     if (topic === undefined || topic.error !== null) throw topic?.error ?? new Error(`Topic "${name}" does not exist`)
     if (this.#records?.topic !== name) this.#records = { topic: name, newest: new NewestRecords(this.#client, name) }
     const led = topic.partitions.filter(({ leader }) => leader >= 0).map(({ partition }) => partition)

@@ -3,6 +3,7 @@
  * decides how much of the content fits.
  */
 import { formatIsoTime } from '@ottla/base/time'
+import { isUnderReplicated } from '@ottla/insight/cluster'
 import { isHealthKnown } from '@ottla/insight/groups'
 import type { Group, GroupSummary, Problem, RecordRow, UnknownReason, Verdict } from '@ottla/insight/views'
 import { bytesText, countOf, countText } from '../output.ts'
@@ -155,7 +156,7 @@ function topicPage(reading: Extract<Reading, { page: 'topic' }>, nowMs: number):
   const arrival = arrivalText(stats.bytesIn, stats.recordsIn)
   const about = `${countOf(partitions.length, 'partition')}${size}${arrival}`
   const leaderless = partitions.filter(({ leader }) => leader < 0).map(({ partition }) => partition)
-  const underReplicated = partitions.filter(({ leader, isr, replicas }) => leader >= 0 && isr.length < replicas.length)
+  const underReplicated = partitions.filter((one) => one.leader >= 0 && isUnderReplicated(one))
   const sentences: Span[] = [{ text: about, style: 'plain' }]
   if (leaderless.length > 0) sentences.push({ text: `Offline partitions: ${leaderless.join(', ')}`, style: 'bad' })
   if (underReplicated.length > 0) {

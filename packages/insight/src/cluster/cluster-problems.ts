@@ -1,6 +1,7 @@
 /** Detects the problems of a cluster, and suggests remedies. This module has no side effects. */
 import type { LogDirectory, TaskFailure, TopicDescription } from '@ottla/client/admin'
 import type { BrokerSummary, HostSummary, Problem } from '../views.ts'
+import { isUnderReplicated } from './replication.ts'
 
 interface Found {
   readonly topics: readonly TopicDescription[]
@@ -157,7 +158,7 @@ function* disks({ brokers }: Found): Generator<Problem> {
 }
 
 function* underReplicatedTopics({ topics }: Found): Generator<Problem> {
-  const found = affected(topics, ({ leader, isr, replicas }) => leader >= 0 && isr.length < replicas.length)
+  const found = affected(topics, (partition) => partition.leader >= 0 && isUnderReplicated(partition))
   if (found.length === 0) return
   const count = found.reduce((sum, [, one]) => sum + one, 0)
   const [first] = found

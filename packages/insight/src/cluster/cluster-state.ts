@@ -18,6 +18,7 @@ import { brokerHosts } from './broker-hosts.ts'
 import { problemsOf } from './cluster-problems.ts'
 import { hostSummaries } from './host-summaries.ts'
 import { logDirectories, RESPONSE_MS_MAX, silentBrokers } from './log-directories.ts'
+import { withReassignments } from './replication.ts'
 
 export interface ClusterState {
   readonly clusterId: string
@@ -94,7 +95,10 @@ async function hasHiddenTopics(
 
 /** Returns all topics, including internal topics, sorted by name. */
 export async function allTopics({ client, memory }: Access): Promise<TopicDescription[]> {
-  return await memory.shared('topics', () => soon((bound) => listTopics(client, bound)))
+  const mayAsk = () => memory.permissions.allowsOnCluster(client, 'describe')
+  return await memory.shared('topics', async () => {
+    return await withReassignments(client, await soon((bound) => listTopics(client, bound)), { mayAsk })
+  })
 }
 
 /** Kafka before 4.0 lists only the running brokers. */

@@ -10,7 +10,15 @@ import {
   incrementalAlterConfigs,
   type TopicDescription,
 } from '@ottla/client/admin'
-import { allTopics, partitionStats, storedParts, topicStats } from '@ottla/insight/cluster'
+import {
+  allTopics,
+  isUnderReplicated,
+  partitionStats,
+  replicationFactorOf,
+  storedParts,
+  topicStats,
+  withReassignments,
+} from '@ottla/insight/cluster'
 import { groupsOfTopic } from '@ottla/insight/groups'
 import { HttpError, orThrow } from '@ottla/service'
 import type { Setting, Topic, TopicSummary } from '../../api.ts'
@@ -166,14 +174,16 @@ function summaryOf({ name, isInternal, partitions }: TopicDescription): TopicSum
     name,
     internal: isInternal,
     partitions: partitions.length,
-    replicationFactor: partitions[0]?.replicas.length ?? 0,
+    replicationFactor: replicationFactorOf(partitions),
     leaderless: partitions.filter(({ leader }) => leader < 0).length,
-    underReplicated: partitions.filter(({ isr, replicas }) => isr.length < replicas.length).length,
+    underReplicated: partitions.filter(isUnderReplicated).length,
   }
 }
 
 async function describe(context: ApiContext, name: string): Promise<Topic> {
-  const [topic] = await describeTopics(context.client, [name])
+  const { client, memory } = context
+  const mayAsk = () => memory.permissions.allowsOnCluster(client, 'describe')
+  const [topic] = await withReassignments(client, await describeTopics(client, [name]), { mayAsk })
   orThrow(topic)
   const [stats, stored] = await Promise.all([partitionStats(context, topic!), storedParts(context, topic!)])
   const partitionList = topic!.partitions.map(({ partition: index, leader, replicas, isr: inSync }) => {
