@@ -84,7 +84,7 @@ export async function describeCluster(
   }
 }
 
-/** Unregisters a permanently removed broker. Rejects if the broker is not registered, or is still running. */
+/** Unregisters a permanently removed broker. Ottla also removes its settings. Rejects if the broker is not registered, or is still running. */
 export async function unregisterBroker(client: Client, nodeId: number, options: AdminOptions = {}): Promise<void> {
   warnOfCall(client, 'unregisterBroker', options)
   const retryState = new RetryState()

@@ -883,7 +883,7 @@ test('unregistering deletes the broker’s documents, unless it has registered a
     { key: brokerKey(1), revision: 11 },
     { key: sessionKey(1), revision: 0 },
   ]
-  const deletes = [brokerKey(1), supportsKey(1), brokerDataKey(1)]
+  const deletes = [brokerKey(1), supportsKey(1), brokerDataKey(1), 'configs/broker/1']
   assert.deepEqual(planUnregisterBroker(image, 1, CONFIG), { sets: [{ ifRevision, puts: [], deletes }], success: null })
 })
 

@@ -13,6 +13,7 @@ import {
   brokerDataKey,
   brokerKey,
   type ChangeSet,
+  configDocumentKey,
   configKey,
   encodeBroker,
   isEligible,
@@ -96,7 +97,8 @@ export function needsReconciling(before: MetadataImage, image: MetadataImage): b
 /**
  * Removes a broker permanently (UnregisterBroker). The request is rejected while the broker is live, because the broker would immediately
  * register again. It is also rejected if only this broker has all acknowledged records of a partition, because a new broker with the same
- * id would be assumed to have those records, regardless of what is on its disk.
+ * id would be assumed to have those records, regardless of what is on its disk. The broker's dynamic settings are removed with it, so that
+ * such a new broker does not inherit a cordon or a throttle.
  */
 export function planUnregisterBroker(
   image: MetadataImage,
@@ -137,7 +139,12 @@ export function planUnregisterBroker(
   const removal = {
     ifRevision,
     puts: [],
-    deletes: [brokerKey(brokerId), supportsKey(brokerId), brokerDataKey(brokerId)],
+    deletes: [
+      brokerKey(brokerId),
+      supportsKey(brokerId),
+      brokerDataKey(brokerId),
+      configDocumentKey('broker', `${brokerId}`),
+    ],
   }
   return { sets: [...sets, removal], success: null }
 }
