@@ -156,6 +156,12 @@ export function addBroker(program: Command, run: Runner): void {
     .argument('[broker...]', 'broker ids (default: all)', brokerIds)
     .option('--json', 'print JSON')
     .action((brokers, options) => run(async (context) => (await load()).disks(context, brokers, options)))
+  brokerCommand(broker, 'strays', 'show the partition directories that no replica uses; --remove deletes them')
+    .argument('[broker...]', 'broker ids (default: all)', brokerIds)
+    .option('--name <directory>', 'only the stray with this name; may be repeated', collect)
+    .option('--remove', 'delete them permanently; one whose partition is not in sync needs --name')
+    .option('--json', 'print JSON')
+    .action((brokers, options) => run(async (context) => (await load()).strays(context, brokers, options)))
   brokerCommand(
     broker,
     'trust-clock',

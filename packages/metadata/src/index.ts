@@ -25,6 +25,7 @@ export {
   encodeController,
   encodeFeatures,
   encodeFirstUser,
+  encodeMarker,
   encodeName,
   encodeObjectStore,
   encodeOfflineReplicas,
@@ -56,7 +57,9 @@ export {
   sessionKey,
   supportsKey,
   tokenKey,
+  tombstoneKey,
   topicKey,
+  UNCLEAN_ELECTION_KEY,
   unresponsiveReportKey,
 } from './image/documents.ts'
 export {
@@ -112,6 +115,7 @@ export {
   endpointOf,
   folderOf,
   hasLeader,
+  isAlive,
   isAuditTopic,
   isEligible,
   isInternalTopic,

@@ -93,6 +93,7 @@ const LOOKS: Readonly<Record<string, readonly string[]>> = {
   'cluster recover': ['$STORE --wait PT0S', '$STORE --force', '! $EMPTY_STORE --wait PT0S'],
   'broker describe': ['1'],
   'broker disks': [''],
+  'broker strays': [''],
   'link create': ['new --from $SOURCE --topics remote --dry-run'],
   'link list': [''],
   'link describe': ['old'],

@@ -213,6 +213,11 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     ],
   },
   {
+    path: `${PARTITION}/storage/stray-rules.ts`,
+    decides: ['deleted'],
+    functions: ['lineageOf', 'reasonOf', 'isObsolete'],
+  },
+  {
     path: `${PARTITION}/storage/deleted-directories.ts`,
     decides: ['deleted'],
     functions: ['areStrays', 'remove', 'vacate'],

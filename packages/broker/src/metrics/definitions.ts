@@ -131,6 +131,8 @@ const STORAGE = {
     '1 if the log directory accepts no new partitions (LogDirectoryCordoned).',
     DIRECTORY,
   ),
+  ottla_stray_directories: gauge('Partition directories that no replica uses. See "ottla broker strays".', DIRECTORY),
+  ottla_stray_bytes: gauge('Size of the partition directories that no replica uses.', DIRECTORY),
   ottla_truncated_records_bytes: gauge('Size of the backups of possibly committed records that replicas truncated.', {
     ...DIRECTORY,
     reason: 'committed, possibly-committed, unclean-election',

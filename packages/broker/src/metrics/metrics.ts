@@ -258,7 +258,7 @@ function controllerMetrics({ isActive, undrainedTransfers, changes }: MetricSour
   ].join('')
 }
 
-function diskMetrics({ directories, reserves }: Partitions, isCordoned: MetricSources['isCordoned']): string {
+function diskMetrics({ directories, reserves, strays }: Partitions, isCordoned: MetricSources['isCordoned']): string {
   const spaces = directories.map((directory) => ({ labels: { path: directory.path }, ...directory.space() }))
   const known = spaces.filter(({ totalBytes }) => totalBytes >= 0)
   return [
@@ -277,6 +277,17 @@ function diskMetrics({ directories, reserves }: Partitions, isCordoned: MetricSo
     metric(
       'ottla_disk_below_reserve',
       directories.map((directory) => [{ path: directory.path }, Number(reserves.of(directory).isLow)]),
+    ),
+    metric(
+      'ottla_stray_directories',
+      directories.map((directory) => [{ path: directory.path }, strays.knownIn(directory).length]),
+    ),
+    metric(
+      'ottla_stray_bytes',
+      directories.map((directory) => [
+        { path: directory.path },
+        strays.knownIn(directory).reduce((sum, { bytes }) => sum + bytes, 0),
+      ]),
     ),
     metric(
       'ottla_truncated_records_bytes',

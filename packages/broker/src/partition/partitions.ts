@@ -20,6 +20,7 @@ import { DirectoryHealth } from './maintenance/directory-health.ts'
 import { LogRetention } from './maintenance/log-retention.ts'
 import { LostFiles, lostFileOf } from './maintenance/lost-files.ts'
 import { ReplicaMoves } from './maintenance/replica-moves.ts'
+import { Strays } from './maintenance/strays.ts'
 import { isLogLost } from './opening-rules.ts'
 import type { Partition, PartitionPorts } from './partition.ts'
 import { saveRemoteStart } from './remote/start-checkpoints.ts'
@@ -33,6 +34,7 @@ import { MissingDirectories } from './storage/missing-directories.ts'
 import { type DeletedPartition, PartitionDirectories, type PartitionName } from './storage/partition-directories.ts'
 import type { TombstoneBounds } from './storage/removed-tombstones.ts'
 import { unlessRejected } from './storage/storage-failures.ts'
+import { lineageOf } from './storage/stray-rules.ts'
 import { TopicSettings } from './topic-rules.ts'
 
 export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
@@ -79,6 +81,7 @@ export class Partitions implements AsyncDisposable {
   readonly lostFiles: LostFiles
   readonly reserves: DiskReserves
   readonly moves: ReplicaMoves
+  readonly strays: Strays
   #disposing: Promise<void> | null = null
   #closedCleanly = false
 
@@ -99,6 +102,16 @@ export class Partitions implements AsyncDisposable {
       isCordoned,
       isLow,
       deleteDelayMs,
+      lineage: () => lineageOf(this.#image!),
+      onStray: () => this.strays.changed(),
+    })
+    const { confirm } = options.cluster
+    this.strays = new Strays({
+      ...options,
+      removals: this.#removals,
+      image: () => this.#image ?? emptyImage,
+      confirm,
+      deleteDelayMs,
     })
     this.moves = new ReplicaMoves({
       ...options,
@@ -111,7 +124,7 @@ export class Partitions implements AsyncDisposable {
     })
     this.missing = new MissingDirectories(options)
     const held = (): Iterable<Held> => this.#allHeld()
-    this.#deletionGate = new DeletionGate({ ...options, confirm: options.cluster.confirm })
+    this.#deletionGate = new DeletionGate({ ...options, confirm })
     this.appendEvents = new AppendEvents(options)
     this.retention = new LogRetention({ ...options, held })
     this.health = new DirectoryHealth({ ...options, held })
@@ -263,6 +276,8 @@ export class Partitions implements AsyncDisposable {
     this.#opener.openNext()
     this.#replication.published()
     this.moves.published()
+    // A reloaded image may leave strays of the previous lineage, which are not renamed yet.
+    if (!image.isReloaded) this.#directories.noteLineage()
   }
 
   get #settings(): TopicSettings {
@@ -281,6 +296,8 @@ export class Partitions implements AsyncDisposable {
     for (const directory of this.directories) directory.remembered = new Map()
     this.#opener.started()
     this.moves.resume()
+    this.#directories.noteLineage()
+    this.strays.start()
   }
 
   /** See `ReplicaMoves.request`. */
@@ -311,6 +328,7 @@ export class Partitions implements AsyncDisposable {
   /** Starts no further deletions. */
   stopDeleting(): void {
     this.retention.stop()
+    this.strays[Symbol.dispose]()
     this.#deletionGate[Symbol.dispose]()
   }
 

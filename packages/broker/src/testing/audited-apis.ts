@@ -165,6 +165,7 @@ export const ADMINISTRATIVE: readonly Step[] = [
   ['WriteShareGroupState', 'WriteShareGroupState group g INVALID_REQUEST'],
   ['DeleteShareGroupState', `DeleteShareGroupState ${NO_TOPIC}`],
   ['TrustClock', 'TrustClock broker 1 Success'],
+  ['RemoveStrays', 'RemoveStrays broker 1 Success'],
   [
     'DeleteTopics',
     'DeleteTopics topic t Success',

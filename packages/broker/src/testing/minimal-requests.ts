@@ -86,7 +86,10 @@ export function minimalRequest(key: number, version: number, { topics = false } 
     case 10_021:
     case 10_023:
     case 10_040:
+    case 10_050:
       return {}
+    case 10_051:
+      return { strays: [] }
     case 10_011:
       return { link: 'l', topics: null, timeoutMs: 0, records: false, resumeFrom: [] }
     case 10_030:

@@ -231,7 +231,7 @@ export class PartitionsFixture {
   /** Returns the subdirectories of a log directory, with `#` in place of the random parts of their names. */
   names(path = '/data'): string[] {
     const directories = this.disk.list(path).filter(({ isDirectory }) => isDirectory)
-    return directories.map(({ name }) => name.replace(/\.[0-9a-f]{32}-/, '.#-'))
+    return directories.map(({ name }) => name.replace(/\.[0-9a-f]{32}(_\w+)?-/, '.#-'))
   }
 
   text(path: string): string {

@@ -1,9 +1,17 @@
-/** Implements `ottla broker …`, which shows and changes broker settings, shows disks, and unregisters brokers. */
+/** Implements `ottla broker …`, which shows and changes broker settings, shows disks and strays, and unregisters brokers. */
 
 import { forEachAtOnce } from '@ottla/base'
 import type { Client } from '@ottla/client'
-import { type ConfigResource, describeConfigs, describeLogDirs, unregisterBroker } from '@ottla/client/admin'
-import { BrokersUnreachableError } from '@ottla/client/errors'
+import {
+  type ConfigResource,
+  describeConfigs,
+  describeLogDirs,
+  describeStrays,
+  removeStrays,
+  type StrayDirectory,
+  unregisterBroker,
+} from '@ottla/client/admin'
+import { BrokersUnreachableError, UnsupportedVersionError } from '@ottla/client/errors'
 import { UsageError } from '../arguments.ts'
 import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
@@ -75,6 +83,7 @@ export async function alter(
 }
 
 const DISK_COLUMNS = ['BROKER', 'DIRECTORY', 'REPLICAS', 'BYTES', 'FREE', 'SIZE', 'CORDONED', 'ERROR']
+const STRAY_COLUMNS = ['STRAYS', 'STRAY BYTES']
 
 export async function disks(
   context: CommandContext,
@@ -83,36 +92,111 @@ export async function disks(
 ): Promise<void> {
   await using client = await openClient(context, options, ...brokers)
   const { signal } = context
-  const ids = brokers.length === 0 ? client.connections.brokers.keys() : new Set(brokers)
-  const describeOne = async (nodeId: number) => {
-    try {
-      return await describeLogDirs(client, { signal, nodeIds: [nodeId] })
-    } catch (error) {
-      // Only one broker is unreachable, so convert the error. The original error would yield exit code 3, which indicates that the whole
-      // cluster is unreachable.
-      throw error instanceof BrokersUnreachableError ? new CommandError(error.message) : error
-    }
-  }
-  const { results, errors } = await forEachAtOnce(
-    [...ids].sort((a, b) => a - b),
-    describeOne,
-    { signal },
-  )
+  const { results, errors } = await askEach(client, { brokers, signal }, async (nodeId) => {
+    const directories = await describeLogDirs(client, { signal, nodeIds: [nodeId] })
+    const strays = await describeStrays(client, { signal, nodeId }).catch(nullIfUnsupported)
+    return directories.map((one) => ({ ...one, strays: strays?.filter(({ logDir }) => logDir === one.path) }))
+  })
   const directories = results.flat()
   const rows = directories.map(({ nodeId: broker, path, error, replicas, ...others }) => {
-    const { totalBytes, usableBytes, isCordoned } = others
+    const { totalBytes, usableBytes, isCordoned, strays } = others
     const bytes = replicas.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
     const [errorName, count] = [error?.error ?? null, replicas.length]
-    return { broker, path, error: errorName, totalBytes, usableBytes, bytes, replicas: count, isCordoned }
+    const unused = strays && { strays: strays.length, strayBytes: bytesOf(strays) }
+    return { broker, path, error: errorName, totalBytes, usableBytes, bytes, replicas: count, isCordoned, ...unused }
   })
+  const hasStrays = rows.some(({ strays = 0 }) => strays > 0)
   const sizeText = (bytes: number): string | null => (bytes < 0 ? null : bytesText(bytes))
   const cells = rows.map((row) => {
     const sizes = [bytesText(row.bytes), sizeText(row.usableBytes), sizeText(row.totalBytes)]
-    return [row.broker, row.path, row.replicas, ...sizes, row.isCordoned ? 'yes' : null, row.error]
+    const strays = hasStrays ? [row.strays ?? null, sizeText(row.strayBytes ?? -1)] : []
+    return [row.broker, row.path, row.replicas, ...sizes, row.isCordoned ? 'yes' : null, row.error, ...strays]
   })
-  const text = options.json === true ? json(rows) : table(DISK_COLUMNS, cells)
+  const text = options.json === true ? json(rows) : table([...DISK_COLUMNS, ...(hasStrays ? STRAY_COLUMNS : [])], cells)
   await print(context, text)
   throwFirst([...(options.json === true ? [] : directories.map(({ error }) => error)), ...errors])
+}
+
+const AWAITING = 'awaiting-replicas'
+
+const STRAY_REASONS: Readonly<Record<string, string>> = {
+  deleted: 'the topic was deleted; the broker is removing it',
+  moved: 'the partition has moved; the broker is removing it',
+  [AWAITING]: 'the partition has moved; removed once its replicas are in sync',
+  'unknown-partition': 'the metadata has no record of this partition',
+  'other-lineage': "may have records that the partition's replicas lack",
+  'unknown-origin': 'left by an earlier release, or an older copy',
+}
+
+export async function strays(
+  context: CommandContext,
+  brokers: readonly number[],
+  options: BrokerOptions & { json?: boolean; remove?: boolean; name?: readonly string[] },
+): Promise<void> {
+  await using client = await openClient(context, options, ...brokers)
+  const { signal } = context
+  const { name: names, remove = false } = options
+  const listed = await askEach(client, { brokers, signal }, async (nodeId) => {
+    const found = await describeStrays(client, { signal, nodeId }).catch(nullIfUnsupported)
+    if (found !== null) return found.filter(({ name }) => names?.includes(name) ?? true)
+    throw new CommandError(`Broker ${nodeId} cannot list its strays. Look for *-stray in its log directories`)
+  })
+  const all = listed.results.flat()
+  const missing = names?.find((name) => !all.some((one) => one.name === name))
+  if (missing !== undefined) throwFirst([...listed.errors, new NotFoundError(`There is no stray named ${missing}`)])
+  // A partition whose replicas are not in sync may still need its stray.
+  const chosen = all.filter(({ reason }) => remove && (names !== undefined || reason !== AWAITING))
+  const removals = await forEachAtOnce(
+    [...Map.groupBy(chosen, ({ nodeId }) => nodeId)],
+    ([nodeId, own]) => removeStrays(client, own, { signal, nodeId }).then(() => own),
+    { signal },
+  )
+  const removed = new Set(removals.results.flat())
+  await print(context, options.json === true ? straysJson(all, removed) : straysText(all, removed))
+  throwFirst([...listed.errors, ...removals.errors])
+}
+
+function straysJson(all: readonly StrayDirectory[], removed: ReadonlySet<StrayDirectory>): string {
+  return json(
+    all.map((one) => {
+      const { nodeId: broker, logDir: path, name, sizeBytes: bytes, reason } = one
+      return { broker, path, name, bytes, reason, isRemoved: removed.has(one) }
+    }),
+  )
+}
+
+function straysText(all: readonly StrayDirectory[], removed: ReadonlySet<StrayDirectory>): string {
+  if (all.length === 0) return 'No strays were found\n'
+  const rows = all.map((one) => {
+    const state = removed.has(one) ? 'removed' : (STRAY_REASONS[one.reason] ?? one.reason)
+    return [one.nodeId, one.logDir, one.name, bytesText(one.sizeBytes), state]
+  })
+  return table(['BROKER', 'DIRECTORY', 'NAME', 'BYTES', 'STATE'], rows)
+}
+
+function bytesOf(strays: readonly StrayDirectory[]): number {
+  return strays.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+}
+
+function nullIfUnsupported(error: unknown): null {
+  if (error instanceof UnsupportedVersionError) return null
+  throw error
+}
+
+/** Asks the given brokers at once, or all brokers if none is given. */
+function askEach<Result>(
+  client: Client,
+  { brokers, signal }: { readonly brokers: readonly number[]; readonly signal: AbortSignal },
+  ask: (nodeId: number) => Promise<Result>,
+) {
+  const ids = [...(brokers.length === 0 ? client.connections.brokers.keys() : new Set(brokers))].sort((a, b) => a - b)
+  const askOne = (nodeId: number): Promise<Result> =>
+    ask(nodeId).catch((error) => {
+      // Only one broker is unreachable, so convert the error. The original error would yield exit code 3, which indicates that the whole
+      // cluster is unreachable.
+      throw error instanceof BrokersUnreachableError ? new CommandError(error.message) : error
+    })
+  return forEachAtOnce(ids, askOne, { signal })
 }
 
 export async function unregister(

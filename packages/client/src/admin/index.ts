@@ -25,5 +25,6 @@ export {
 export { describeRemoteLogs } from './remote-logs.ts'
 export { alterShareOffsets, listShareOffsets } from './share-group-offsets.ts'
 export { describeShareRecords } from './share-records.ts'
+export { describeStrays, removeStrays, type StrayDirectory } from './strays.ts'
 export { listTaskFailures, type TaskFailure } from './task-failures.ts'
 export { trustClock } from './trust-clock.ts'

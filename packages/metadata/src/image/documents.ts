@@ -31,6 +31,8 @@
  *                                                                  attached to its lease
  *   names/<name>               { v, id }                           prevents duplicate topic names
  *   topics/<id>                { v, name, partitions, configs, createdRevision?, tierId? }    partitions: the partition count
+ *   deleted/<id>               { v }                               the tombstone of a deleted topic; only the newest are retained
+ *   unclean-election           { v }                               rewritten with each unclean election while a replica is down
  *   partitions/<id>/<first>    { v, partitions: [[replicas, isr, leader, leaderEpoch, partitionEpoch, elr?]] }
  *                                                                  consecutive, from index <first> (6 digits) on; v 2
  *                                                                  while one of them is reassigned: its row continues
@@ -141,6 +143,7 @@ export const FEATURES_KEY = 'features'
 export const CONTROLLER_KEY = 'controller'
 export const PRODUCER_IDS_KEY = 'producer-ids'
 export const OBJECT_STORE_KEY = 'object-store'
+export const UNCLEAN_ELECTION_KEY = 'unclean-election'
 export const REPORTS_PREFIX = 'reports/'
 const LEASED_PREFIXES = ['alive/', 'silent/', 'offline/', REPORTS_PREFIX]
 const ACL_PREFIX = 'acls/'
@@ -162,6 +165,7 @@ export const unresponsiveReportKey = (id: number, by: number): string => `silent
 export const offlineReplicasKey = (id: number): string => `offline/${id}`
 export const nameKey = (name: string): string => `names/${name}`
 export const topicKey = (id: Uuid): string => `topics/${id}`
+export const tombstoneKey = (id: Uuid): string => `deleted/${id}`
 export const partitionsKey = (id: Uuid, first: number): string => `partitions/${id}/${String(first).padStart(6, '0')}`
 export const configDocumentKey = (type: ConfigResourceType, name: string): string => `configs/${type}/${name}`
 
@@ -378,6 +382,11 @@ export function decodeOfflineReplicas(key: string, text: string): Omit<OfflineRe
 
 export function encodeName(id: Uuid): string {
   return encode({ id })
+}
+
+/** Encodes a document that means something by its key and its revision alone. */
+export function encodeMarker(): string {
+  return encode({})
 }
 
 export function encodeTopic(topic: TopicDocument): string {

@@ -107,6 +107,12 @@ class Draft {
       case 'topics':
         this.#topicDocuments.set(id, topicDocumentOf(change))
         return
+      case 'deleted':
+        set(this.#writable('tombstones'), id, change.value === null ? null : { revision: change.revision })
+        return
+      case documents.UNCLEAN_ELECTION_KEY:
+        this.#image.uncleanElectionRevision = change.value === null ? 0 : change.revision
+        return
       case 'partitions':
         this.#applyPartitions(id, Number(rest), change)
         return
@@ -211,6 +217,7 @@ class Draft {
       | 'offlineReplicas'
       | 'topicsById'
       | 'topicsByName'
+      | 'tombstones'
       | 'configs'
       | 'acls'
       | 'quotas'

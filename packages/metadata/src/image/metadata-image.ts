@@ -305,6 +305,10 @@ export interface MetadataImage {
   readonly offlineReplicas: ReadonlyMap<number, OfflineReplicasImage>
   readonly topicsById: ReadonlyMap<Uuid, TopicImage>
   readonly topicsByName: ReadonlyMap<string, TopicImage>
+  /** The most recently deleted topics, by id. Only `ottla bucket attach` uses such an id again. */
+  readonly tombstones: ReadonlyMap<Uuid, { readonly revision: number }>
+  /** The revision of the latest unclean election during which a replica was down, or 0 if there was none. */
+  readonly uncleanElectionRevision: number
   /** The dynamic configurations, keyed by `configKey`. */
   readonly configs: ReadonlyMap<string, ConfigImage>
   /** The ACLs, by document key. */
@@ -342,6 +346,8 @@ export const emptyImage: MetadataImage = {
   offlineReplicas: new Map(),
   topicsById: new Map(),
   topicsByName: new Map(),
+  tombstones: new Map(),
+  uncleanElectionRevision: 0,
   configs: new Map(),
   acls: new Map(),
   quotas: new Map(),

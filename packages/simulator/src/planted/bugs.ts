@@ -16,6 +16,7 @@ import type { Edit, PlantedBug } from './plant.ts'
 import { QUEUE_BUGS } from './queue-bugs.ts'
 import { RANGE_BUGS } from './range-bugs.ts'
 import { SAFEGUARD_BUGS } from './safeguard-bugs.ts'
+import { STRAY_BUGS } from './stray-bugs.ts'
 import { STREAMS_BUGS } from './streams-bugs.ts'
 import { TIERED_BUGS } from './tiered-bugs.ts'
 
@@ -985,6 +986,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...STREAMS_BUGS,
   ...DISKLESS_BUGS,
   ...HISTORY_BUGS,
+  ...STRAY_BUGS,
   ...JOURNAL_BUGS,
   ...KAFKAJS_BUGS,
   ...LINK_BUGS,

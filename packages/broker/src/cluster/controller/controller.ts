@@ -74,7 +74,7 @@ import { Reconciler } from './reconciler.ts'
 import type { ReplicaLogQueries } from './replica-log-queries.ts'
 import { planScramChange } from './scram-plans.ts'
 import { planAlterToken, planCreateToken, planRemoveExpiredTokens, type TokenPlanning } from './token-plans.ts'
-import { planDeleteTopic, planRemoveGarbage } from './topic-deletion-plans.ts'
+import { planDeleteTopics, planRemoveGarbage } from './topic-deletion-plans.ts'
 import { type PlanningContext, planCreatePartitions, planCreateTopics } from './topic-plans.ts'
 import { electUncleanly } from './unclean-elections.ts'
 
@@ -179,9 +179,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
   }
 
   deleteTopics(ids: readonly Uuid[], options: QuotaEntityOptions = {}): Promise<Outcome<Paused | null>[]> {
-    return this.#withMutationQuota(options, (bill) =>
-      this.#operate(ids, (image) => ids.map((id) => planDeleteTopic(image, id, bill))),
-    )
+    return this.#withMutationQuota(options, (bill) => this.#operate(ids, (image) => planDeleteTopics(image, ids, bill)))
   }
 
   createPartitions(commands: readonly CreatePartitions[], options: MutationOptions): Promise<Outcome<Paused | null>[]> {

@@ -3,7 +3,10 @@ import { assert } from '@ottla/base'
 import { type BrokerConfig, TopicConfig } from '@ottla/config'
 import {
   type ChangeSet,
+  encodeMarker,
   encodePartitions,
+  hasLeader,
+  isAlive,
   isEligible,
   type MetadataImage,
   NO_LEADER,
@@ -11,6 +14,7 @@ import {
   partitionOf,
   partitionsKey,
   type TopicImage,
+  UNCLEAN_ELECTION_KEY,
   type Uuid,
 } from '@ottla/metadata'
 import { brokersOnStoppingHosts } from './broker-hosts.ts'
@@ -44,10 +48,22 @@ export function* editPartitionsInSlices(
       if (next.every((partition, i) => partition === partitions[i])) continue
       for (const [i, partition] of next.entries()) assertNext(image, partitions[i]!, partition)
       const key = partitionsKey(topicId, first)
-      sets.push({ ifRevision: [{ key, revision }], puts: [{ key, value: encodePartitions(next) }], deletes: [] })
+      const puts = [{ key, value: encodePartitions(next) }]
+      if (next.some((partition, i) => bypassesAbsentReplica(image, partitions[i]!, partition)))
+        puts.push({ key: UNCLEAN_ELECTION_KEY, value: encodeMarker() })
+      sets.push({ ifRevision: [{ key, revision }], puts, deletes: [] })
     }
   }
   return sets
+}
+
+/**
+ * Whether the change elects a leader that may lack committed records, while a replica that may have them is down. That replica's broker
+ * must preserve its copy, even if the partition then moves away (`partition/storage/stray-rules.ts`).
+ */
+function bypassesAbsentReplica(image: MetadataImage, before: PartitionImage, { leader }: PartitionImage): boolean {
+  if (leader === NO_LEADER || before.isr.includes(leader) || before.elr?.includes(leader)) return false
+  return !hasLeader(image, before) && before.replicas.some((id) => id !== leader && !isAlive(image, id))
 }
 
 export function withoutPauses<Result>(slices: Iterator<void, Result>): Result {

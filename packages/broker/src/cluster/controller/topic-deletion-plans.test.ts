@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type MetadataImage, nameKey, partitionsKey, topicKey } from '@ottla/metadata'
+import { encodeMarker, type MetadataImage, nameKey, partitionsKey, tombstoneKey, topicKey } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import { clusterImage, TOPIC_ID } from '../../testing/plan-image.ts'
 import { QuotaExceededError } from '../commands/mutation-quota.ts'
 import { protectionError } from './deletion-protection.ts'
 import { SET_OPERATIONS_MAX } from './plan.ts'
-import { planDeleteTopic, planRemoveGarbage } from './topic-deletion-plans.ts'
+import { planDeleteTopic, planDeleteTopics, planRemoveGarbage, TOMBSTONES_MAX } from './topic-deletion-plans.ts'
 
 const OTHER_ID = 'AAAAAAAAAAAAAAAAAAAAAg'
 const HEAD = {
   ifRevision: [{ key: topicKey(TOPIC_ID), revision: 1 }],
-  puts: [],
+  puts: [{ key: tombstoneKey(TOPIC_ID), value: encodeMarker() }],
   deletes: [topicKey(TOPIC_ID), nameKey('t')],
 }
 
@@ -22,8 +22,7 @@ function withDocuments(firsts: { readonly [topicId: string]: readonly number[] }
   return { ...clusterImage([{}, {}]), partitionsDocuments }
 }
 
-// A commit without puts counts one more operation than it has deletes.
-const DOCUMENTS_MAX = SET_OPERATIONS_MAX - 1 - HEAD.deletes.length
+const DOCUMENTS_MAX = SET_OPERATIONS_MAX - HEAD.puts.length - HEAD.deletes.length
 const DELETIONS: readonly [rule: string, documents: number, commits: 1 | 2][] = [
   ['a topic without documents is deleted', 0, 1],
   ['a topic is deleted in one commit with as many documents as fit', DOCUMENTS_MAX, 1],
@@ -54,6 +53,22 @@ test('an unknown or protected topic is neither deleted nor charged, and a client
   assert.deepEqual(planDeleteTopic(withDocuments({}), TOPIC_ID, bill), new QuotaExceededError(700))
   assert.deepEqual(charged, [2])
 })
+
+for (const [excess, removed] of [
+  [99, 0],
+  [100, 100],
+] as const) {
+  test(`with ${excess} tombstones above the limit, a deletion removes the oldest ${removed}`, () => {
+    const revisions = Array.from({ length: TOMBSTONES_MAX + excess }, (_, i) => i).reverse()
+    const tombstones = new Map(revisions.map((revision) => [`${revision}`, { revision }]))
+    const [unknown, plan] = planDeleteTopics({ ...withDocuments({}), tombstones }, [OTHER_ID, TOPIC_ID])
+    assert.ok(unknown instanceof ProtocolError && !(plan instanceof ProtocolError))
+    assert.deepEqual(
+      plan!.sets.flatMap(({ deletes }) => deletes),
+      [...Array.from({ length: removed }, (_, i) => tombstoneKey(`${i}`)), ...HEAD.deletes],
+    )
+  })
+}
 
 const GARBAGE: readonly [
   rule: string,

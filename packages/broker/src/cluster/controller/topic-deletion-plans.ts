@@ -2,11 +2,13 @@
 import {
   type ChangeSet,
   changeSetOperations,
+  encodeMarker,
   type MetadataImage,
   nameKey,
   type PartitionsDocument,
   partitionsKey,
   type TopicImage,
+  tombstoneKey,
   topicKey,
   type Uuid,
 } from '@ottla/metadata'
@@ -16,6 +18,11 @@ import { auditDeletionError } from './audit-topic.ts'
 import { isProtected, protectionError } from './deletion-protection.ts'
 import { attempt, type Plan, SET_OPERATIONS_MAX, splitChangeSet } from './plan.ts'
 
+/** A broker that was down removes its copies of this many deleted topics. Those of earlier deletions stay, as strays. */
+export const TOMBSTONES_MAX = 10_000
+/** The oldest tombstones are removed in batches of this size, so that few deletions have to sort them. */
+const TOMBSTONES_SLACK = 100
+
 /**
  * The removal is conditional on the documents' revisions, because a document that is orphaned now may belong to a topic by the time the
  * commit is applied.
@@ -23,6 +30,22 @@ import { attempt, type Plan, SET_OPERATIONS_MAX, splitChangeSet } from './plan.t
 export function removalOf(id: Uuid, documents: readonly PartitionsDocument[]): ChangeSet {
   const ifRevision = documents.map(({ first, revision }) => ({ key: partitionsKey(id, first), revision }))
   return { ifRevision, puts: [], deletes: ifRevision.map(({ key }) => key) }
+}
+
+export function planDeleteTopics(
+  image: MetadataImage,
+  ids: readonly Uuid[],
+  bill?: QuotaUsage,
+): (Plan<null> | ProtocolError)[] {
+  const plans = ids.map((id) => planDeleteTopic(image, id, bill))
+  const first = plans.find((plan): plan is Plan<null> => !(plan instanceof ProtocolError))
+  return plans.map((plan) => (plan === first ? { ...first, sets: [...tombstoneRemoval(image), ...first.sets] } : plan))
+}
+
+function tombstoneRemoval({ tombstones }: MetadataImage): ChangeSet[] {
+  if (tombstones.size < TOMBSTONES_MAX + TOMBSTONES_SLACK) return []
+  const oldest = [...tombstones].sort(([, a], [, b]) => a.revision - b.revision).slice(0, -TOMBSTONES_MAX)
+  return splitChangeSet({ ifRevision: [], puts: [], deletes: oldest.map(([id]) => tombstoneKey(id)) })
 }
 
 export function planDeleteTopic(image: MetadataImage, id: Uuid, bill?: QuotaUsage): Plan<null> | ProtocolError {
@@ -42,7 +65,7 @@ function deletion(image: MetadataImage, { id, name, revision }: TopicImage): Cha
   const documents = (image.partitionsDocuments.get(id) ?? []).map(({ first }) => partitionsKey(id, first))
   const head = {
     ifRevision: [{ key: topicKey(id), revision }],
-    puts: [],
+    puts: [{ key: tombstoneKey(id), value: encodeMarker() }],
     deletes: [topicKey(id), nameKey(name)],
   }
   const whole = { ...head, deletes: [...head.deletes, ...documents] }

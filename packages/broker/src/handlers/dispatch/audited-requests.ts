@@ -26,6 +26,7 @@ import { DeleteShareGroupState } from '@ottla/protocol/apis/86-delete-share-grou
 import { AlterShareGroupOffsets } from '@ottla/protocol/apis/91-alter-share-group-offsets.ts'
 import { DeleteShareGroupOffsets } from '@ottla/protocol/apis/92-delete-share-group-offsets.ts'
 import { TrustClock } from '@ottla/protocol/apis/10013-trust-clock.ts'
+import { RemoveStrays } from '@ottla/protocol/apis/10051-remove-strays.ts'
 import type { AuditTrail } from '../../audit/audit-trail.ts'
 import { auditedController, byTopic, describedOr, ofTopic, type PartitionRow } from '../../audit/controller-changes.ts'
 import { type Action, type Actor, brokerName, outcomeOf, type Resource } from '../../audit/events.ts'
@@ -191,6 +192,9 @@ const CHANGES: ReadonlyMap<string, Change> = new Map([
   change(WriteShareGroupState, { describe: ofShareState }),
   change(DeleteShareGroupState, { describe: ofShareState }),
   change(TrustClock, { describe: ({ reply, broker }) => [{ activity: 'update', resource: broker, ...ended(reply) }] }),
+  change(RemoveStrays, {
+    describe: ({ reply, broker }) => [{ activity: 'update', resource: broker, ...ended(reply) }],
+  }),
 ])
 
 /** The type of the resource for which each error denies a permission. */

@@ -11,7 +11,7 @@ const REASON = 'The cluster is on hold until "ottla cluster recover" has run'
 const ANSWERED: ReadonlySet<string> = new Set([
   ...['ApiVersions', 'SaslHandshake', 'SaslAuthenticate', 'GetTelemetrySubscriptions', 'PushTelemetry'],
   ...['DescribeCluster', 'DescribeTopicPartitions', 'DescribeLogDirs', 'DescribeTaskFailures', 'DescribeLoad'],
-  'ExplainAccess',
+  ...['ExplainAccess', 'DescribeStrays'],
 ])
 
 /** Clients send these requests to any broker, so closing the connection would also fail their requests for metadata. */

@@ -71,6 +71,8 @@ import { DescribeRevision } from '@ottla/protocol/apis/10023-describe-revision.t
 import { DescribeListener } from '@ottla/protocol/apis/10024-describe-listener.ts'
 import { ExplainAccess } from '@ottla/protocol/apis/10030-explain-access.ts'
 import { DescribeBalancer } from '@ottla/protocol/apis/10040-describe-balancer.ts'
+import { DescribeStrays } from '@ottla/protocol/apis/10050-describe-strays.ts'
+import { RemoveStrays } from '@ottla/protocol/apis/10051-remove-strays.ts'
 import { produce } from '../00-produce.ts'
 import { fetch } from '../01-fetch.ts'
 import { listOffsets } from '../02-list-offsets.ts'
@@ -249,6 +251,8 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LazyApi)[] {
     ),
     lazy(DescribeRevision, async () => (await import('../10023-describe-revision.ts')).describeRevision(parts)),
     lazy(DescribeListener, async () => (await import('../10024-describe-listener.ts')).describeListener(parts)),
+    lazy(DescribeStrays, async () => (await import('../10050-describe-strays.ts')).describeStrays(parts)),
+    lazy(RemoveStrays, async () => (await import('../10051-remove-strays.ts')).removeStrays(parts)),
   ]
   if (parts.checkedClock) all.push(trustClock(parts.checkedClock), describeClock(parts.checkedClock.report))
   const served = parts.config().unstableApiVersions ? all : all.map(withoutUnstable)

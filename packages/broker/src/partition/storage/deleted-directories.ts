@@ -36,6 +36,8 @@ export interface DeletedDirectoriesOptions {
   readonly logger: Logger
   /** Whether a new partition has reused the directory name. */
   readonly isUsed: (gone: DeletedDirectory) => boolean
+  /** Called when a directory has been renamed to `-stray`. */
+  readonly onStray?: () => void
 }
 
 interface RenameOptions {
@@ -46,7 +48,7 @@ interface RenameOptions {
 }
 
 /**
- * Whether the directories of logs that are removed together are preserved. As at startup, a log is preserved unless this broker has watched
+ * Whether the directories of logs that are removed together become strays. As at startup, a log does unless this broker has watched
  * its deletion. It has not if the image was reloaded, or if an earlier one was reloaded while the log was being opened.
  */
 export function areStrays(
@@ -182,6 +184,7 @@ export class DeletedDirectories {
     this.#unrenamed.set(path, gone)
     if (nullOnStorageFailure(() => disk.exists(path)) !== false) disk.rename(path, gone.renamedTo)
     this.#unrenamed.delete(path)
+    if (gone.isStray) this.#options.onStray?.()
   }
 }
 

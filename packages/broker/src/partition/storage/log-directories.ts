@@ -12,6 +12,7 @@
  * | `.ottla_generation`    | JSON {"generation":N}: see cluster/membership/data-generations.ts. Replaced          |
  * |                        | atomically and durably; a missing or corrupt file is read as 0                       |
  * | `.ottla-probe`         | written and removed to test whether a failed directory works again                   |
+ * | `.ottla_lineage_N`     | see lineage-marks.ts                                                                 |
  * | `.ottla_logs`          | see log-summaries-file.ts; written and removed with the marker                       |
  * | `.ottla_journal_*`     | see packages/storage/src/journal/journal-format.ts; none after a clean shutdown      |
  * | `.ottla_truncated`     | see truncated-records.ts                                                             |

@@ -60,6 +60,8 @@ async function started({ copies = {}, newer, remembering = [], cordoned = [], lo
     deleteDelayMs: () => DELAY_MS,
     isCordoned: ({ path }) => cordoned.includes(path),
     isLow: ({ path }) => low.includes(path),
+    lineage: () => 0,
+    onStray: () => {},
   })
   directories.scan()
   await time.settle()
@@ -73,7 +75,9 @@ async function started({ copies = {}, newer, remembering = [], cordoned = [], lo
     ['/a', '/b'].flatMap((path) =>
       disk
         .list(path)
-        .flatMap(({ name, isDirectory }) => (isDirectory ? [`${path}/${name.replace(/\.[0-9a-f]{32}-/, '.#-')}`] : []))
+        .flatMap(({ name, isDirectory }) =>
+          isDirectory ? [`${path}/${name.replace(/\.[0-9a-f]{32}(_\w+)?-/, '.#-')}`] : [],
+        )
         .sort(),
     )
   const remembered = () =>

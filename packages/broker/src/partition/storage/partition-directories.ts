@@ -9,8 +9,8 @@
  * |                                  | `.ottla_moved` one that supersedes the directory that it was moved from    |
  * | `<topic>-<partition>.<x>-future` | the incomplete copy of a moving replica (replica-moves.ts); x is the topic |
  * |                                  | id in hexadecimal                                                          |
- * | `<topic>-<partition>.<x>-stray`  | belongs to no topic or to other brokers, or is an older copy; never        |
- * |                                  | removed                                                                    |
+ * | `<topic>-<partition>.<x>-stray`  | belongs to no topic or to other brokers, or is an older copy. For a former |
+ * |                                  | replica, x ends with its lineage; stray-rules.ts says when it is removed   |
  * | `<topic>-<partition>.<x>-delete` | a deleted partition; removed after `log.segment.delete.delay.ms`, or at    |
  * |                                  | the next start                                                             |
  *
@@ -35,27 +35,25 @@ import {
   stampOf,
 } from '@ottla/storage'
 import { DeletedDirectories, type DeletedDirectory } from './deleted-directories.ts'
+import { LineageMarks } from './lineage-marks.ts'
 import type { LogDirectory } from './log-directories.ts'
 import { nullOnStorageFailure, unlessRejected } from './storage-failures.ts'
+import { NAME_LENGTH_MAX, strayName } from './stray-rules.ts'
 
-/** The reasons for renaming a directory to `-stray`. Its records are always preserved. */
+const IF_OBSOLETE =
+  'It is removed once the metadata proves that it is obsolete. Otherwise "ottla broker strays" lists it, and can remove it'
+
+/** The reasons for renaming a directory to `-stray`. */
 const STRAY_REASONS = {
-  unknown:
-    'Renamed a partition directory that does not belong to any known topic. Its records are preserved; remove it when they are no longer needed',
-  other:
-    'Renamed a partition directory because its partition.metadata has another topic id than the known topic of that name. Either the topic was recreated, or the files were copied from another cluster: to import those, keep the partition.metadata that this broker has written. Its records are preserved; remove it when they are no longer needed',
-  moved:
-    'Renamed the directory of a partition that was reassigned to other brokers. Its records are preserved; remove it once the partition has a leader and no records are missing',
-  reloaded:
-    'Renaming the directory of a replica that is missing from the reloaded metadata. Either it was deleted while this broker was disconnected, or the metadata store was restored. Its records are preserved; remove it when they are no longer needed',
-  future:
-    'Renamed the incomplete copy of a moving replica that this broker no longer hosts. Remove it when its records are no longer needed',
+  unknown: `Renamed a partition directory that does not belong to any known topic. ${IF_OBSOLETE}`,
+  other: `Renamed a partition directory because its partition.metadata has another topic id than the known topic of that name. Either the topic was recreated, or the files were copied from another cluster: to import those, keep the partition.metadata that this broker has written. ${IF_OBSOLETE}`,
+  moved: `Renamed the directory of a partition that was reassigned to other brokers. ${IF_OBSOLETE}`,
+  reloaded: `Renaming the directory of a replica that is missing from the reloaded metadata. Either it was deleted while this broker was disconnected, or the metadata store was restored. ${IF_OBSOLETE}`,
+  future: `Renamed the incomplete copy of a moving replica that this broker no longer hosts. ${IF_OBSOLETE}`,
   older:
-    'Found two directories for one partition and renamed the older one. Its records are preserved; remove it once the partition has a leader and no records are missing',
+    'Found two directories for one partition and renamed the older one. Its records are preserved; remove it with "ottla broker strays" once the partition has a leader and no records are missing',
 } as const
 
-/** The maximum length of a file name, including its suffix. */
-const NAME_LENGTH_MAX = 255
 /** The maximum number of remembered destinations for replicas that do not exist yet. The oldest are forgotten. */
 const PREFERENCES_MAX = 10_000
 const MOVED_MARK = '.ottla_moved'
@@ -78,6 +76,10 @@ export interface PartitionDirectoriesOptions {
   readonly isCordoned: (directory: LogDirectory) => boolean
   /** Whether the directory's disk is below its reserve. It then receives new partitions only if there is no alternative. */
   readonly isLow: (directory: LogDirectory) => boolean
+  /** The lineage of the latest image. See stray-rules.ts. */
+  readonly lineage: () => number | null
+  /** Called when a directory has been renamed to `-stray`. */
+  readonly onStray: () => void
 }
 
 export interface PartitionName {
@@ -144,6 +146,9 @@ export class PartitionDirectories {
   /** The log directories that were requested for replicas that did not exist yet. */
   readonly #preferred = new BoundedMap<string, LogDirectory>(PREFERENCES_MAX)
   readonly #deleted: DeletedDirectories
+  readonly #lineages: LineageMarks
+  /** The log directories in which every partition directory is a replica. Empty until `renameStrays` has ended. */
+  #reconciled: readonly LogDirectory[] = []
 
   constructor(options: PartitionDirectoriesOptions) {
     this.#options = options
@@ -151,14 +156,15 @@ export class PartitionDirectories {
     const isUsed = ({ directory, name }: DeletedDirectory): boolean =>
       this.#placing.has(name) || this.#namesIn(directory).has(name)
     this.#deleted = new DeletedDirectories({ ...options, isUsed })
+    this.#lineages = new LineageMarks(options.disk)
   }
 
   /** Finds the partitions in all log directories. Removes the deleted partitions that an earlier process left behind. */
   scan(): void {
     for (const directory of this.#options.directories) {
       for (const { name, isDirectory } of this.#options.disk.list(directory.path)) {
-        if (!isDirectory) continue
-        if (name.endsWith('-delete')) {
+        if (!isDirectory) this.#lineages.found(directory, name)
+        else if (name.endsWith('-delete')) {
           const deleted = DELETED_DIRECTORY.exec(name)?.[1]
           if (deleted !== undefined) this.#deletedBefore.add(`${directory.path}/${deleted}`)
           this.#options.removals.remove([`${directory.path}/${name}`])
@@ -182,7 +188,7 @@ export class PartitionDirectories {
     )
     for (const future of stray) {
       const partition = directoryName(future)
-      const renamedTo = `${future.directory.path}/${this.#suffixed(partition, 'stray')}`
+      const renamedTo = `${future.directory.path}/${this.#formerName(future.directory, partition)}`
       if (nullOnStorageFailure(() => this.#options.disk.rename(future.path, renamedTo)) === null) continue
       this.#logStray('future', { partition, renamedTo })
     }
@@ -439,17 +445,28 @@ export class PartitionDirectories {
     })
     await Promise.all(forgetting.flat())
     const holders = new Set([...this.#unclaimed.values()].flat())
+    const failed = new Set<LogDirectory>()
     for (const [name, directories] of this.#unclaimed) {
-      for (const one of directories) this.#tryRenameStray(one, name, isTopic)
+      for (const one of directories) if (!this.#tryRenameStray(one, name, isTopic)) failed.add(one)
     }
     this.#unclaimed.clear()
-    await Promise.all(Array.from(holders, (directory) => unlessRejected(directory.syncNames())))
+    await Promise.all(
+      Array.from(holders, (one) => unlessRejected(one.syncNames()).then((done) => done === null && failed.add(one))),
+    )
+    this.#reconciled = this.#options.directories.filter((one) => !failed.has(one))
   }
 
-  #tryRenameStray(directory: LogDirectory, name: string, isTopic: (id: string) => boolean): void {
+  /** Records that the partition directories are replicas in the current lineage. */
+  noteLineage(): void {
+    const lineage = this.#options.lineage()
+    if (lineage !== null) for (const directory of this.#reconciled) this.#lineages.write(directory, lineage)
+  }
+
+  #tryRenameStray(directory: LogDirectory, name: string, isTopic: (id: string) => boolean): boolean {
     try {
       const owner = this.#ownerOf(`${directory.path}/${name}`)
       this.#renameStray(directory, name, owner !== null && isTopic(owner) ? 'moved' : 'unknown')
+      return true
     } catch (error) {
       if (!(error instanceof DiskError)) throw error
       const fields = { directory: directory.path, name, error }
@@ -457,6 +474,7 @@ export class PartitionDirectories {
         event: 'partition-directory.rename-failed',
         ...fields,
       })
+      return false
     }
   }
 
@@ -504,7 +522,7 @@ export class PartitionDirectories {
     this.#chosen.delete(name)
     const others = this.#unclaimed.get(name)?.filter((one) => one !== directory)
     if (others !== undefined) this.#unclaimed.set(name, others)
-    const renamedTo = `${directory.path}/${this.#suffixed(name, isStray ? 'stray' : 'delete')}`
+    const renamedTo = `${directory.path}/${isStray ? this.#formerName(directory, name) : this.#suffixed(name, 'delete')}`
     if (isStray) this.#logStray('reloaded', { partition: name, renamedTo })
     return { directory, name, log, renamedTo, isStray }
   }
@@ -564,7 +582,8 @@ export class PartitionDirectories {
    * reused.
    */
   #renameStray(directory: LogDirectory, name: string, reason: keyof typeof STRAY_REASONS): void {
-    const renamedTo = `${directory.path}/${this.#suffixed(name, 'stray')}`
+    const newName = reason === 'older' ? this.#suffixed(name, 'stray') : this.#formerName(directory, name)
+    const renamedTo = `${directory.path}/${newName}`
     this.#options.disk.rename(`${directory.path}/${name}`, renamedTo)
     this.#namesIn(directory).delete(name)
     this.#logStray(reason, { partition: name, renamedTo })
@@ -572,6 +591,7 @@ export class PartitionDirectories {
 
   #logStray(reason: keyof typeof STRAY_REASONS, fields: { partition: string; renamedTo: string }): void {
     this.#options.logger.warn(STRAY_REASONS[reason], { event: 'partition-directory.renamed-stray', ...fields })
+    this.#options.onStray()
   }
 
   #namesIn(directory: LogDirectory): Set<string> {
@@ -579,9 +599,19 @@ export class PartitionDirectories {
   }
 
   #suffixed(name: string, kind: 'delete' | 'stray'): string {
-    const hex = Buffer.from(randomUuid(this.#options.random), 'base64url').toString('hex')
-    const suffix = `.${hex}-${kind}`
+    const suffix = `.${this.#unique()}-${kind}`
     return name.slice(0, NAME_LENGTH_MAX - suffix.length) + suffix
+  }
+
+  /** The name for the stray of a former replica. */
+  #formerName(directory: LogDirectory, name: string): string {
+    const [, topicName, index] = PARTITION_DIRECTORY.exec(name)!
+    const lineage = this.#options.lineage() === null ? null : this.#lineages.of(directory)
+    return strayName(topicName!, { index: Number(index), lineage }, this.#unique())
+  }
+
+  #unique(): string {
+    return Buffer.from(randomUuid(this.#options.random), 'base64url').toString('hex')
   }
 }
 

@@ -1,0 +1,78 @@
+/**
+ * Pure functions that name a stray, and decide whether it may be removed. A stray is a partition directory that no replica uses.
+ *
+ * Invariant: a broker removes a stray by itself only if the metadata proves one of two things. Absence from the metadata proves nothing,
+ * because the metadata may have been restored.
+ *
+ * 1. The topic was deleted: it has a tombstone.
+ * 2. The partition has moved: all its replicas are alive and in sync, and they descend from this copy. They do if the lineage has not
+ *    changed since the copy was last a replica.
+ *
+ * The lineage is a number that changes whenever the cluster may lose committed records that an absent broker still has: at a recovery of
+ * the metadata, and at an unclean election while a replica is down. It is unknown below level 5 of `ottla.metadata`, where a restore leaves
+ * no trace.
+ */
+import { hasHistory, isAlive, type MetadataImage, type PartitionImage } from '@ottla/metadata'
+
+/** The maximum length of a file name, including its suffix. */
+export const NAME_LENGTH_MAX = 255
+
+const FORMER_REPLICA = /-(\d+)\.[0-9a-f]{32}_(\d+|unknown)-stray$/
+
+/** The partition of which a stray was a replica, and the lineage at that time. */
+export interface FormerReplica {
+  readonly index: number
+  readonly lineage: number | null
+}
+
+export type StrayReason =
+  /** The metadata proves that the stray is obsolete. */
+  | 'deleted'
+  | 'moved'
+  /** The partition has moved, but not all its replicas are in sync yet. */
+  | 'awaiting-replicas'
+  /** The metadata has neither the partition nor a tombstone. */
+  | 'unknown-partition'
+  /** The stray may have records that the partition's replicas lack. */
+  | 'other-lineage'
+  /** An earlier release or an operator has left the stray, or it is the older of two copies. */
+  | 'unknown-origin'
+
+export function lineageOf(image: MetadataImage): number | null {
+  return hasHistory(image.features) ? Math.max(image.history.revisionOffset, image.uncleanElectionRevision) : null
+}
+
+/** Returns the name of a former replica's stray. `unique` has 32 hexadecimal digits. A long topic name is shortened. */
+export function strayName(topicName: string, { index, lineage }: FormerReplica, unique: string): string {
+  const suffix = `-${index}.${unique}_${lineage ?? 'unknown'}-stray`
+  return topicName.slice(0, NAME_LENGTH_MAX - suffix.length) + suffix
+}
+
+/** Returns null for a name that `strayName` has not made. */
+export function formerReplicaOf(name: string): FormerReplica | null {
+  const [, index, lineage] = FORMER_REPLICA.exec(name) ?? []
+  return index === undefined ? null : { index: Number(index), lineage: lineage === 'unknown' ? null : Number(lineage) }
+}
+
+/** `topicId` is null if the stray's `partition.metadata` is missing or unreadable. */
+export function reasonOf(
+  { name, topicId }: { readonly name: string; readonly topicId: string | null },
+  image: MetadataImage,
+): StrayReason {
+  const former = formerReplicaOf(name)
+  if (former === null || topicId === null) return 'unknown-origin'
+  const topic = image.topicsById.get(topicId)
+  if (topic === undefined && image.tombstones.has(topicId)) return 'deleted'
+  const partition = topic?.partitions[former.index]
+  if (partition === undefined) return 'unknown-partition'
+  if (former.lineage === null || former.lineage !== lineageOf(image)) return 'other-lineage'
+  return isFullyInSync(image, partition) ? 'moved' : 'awaiting-replicas'
+}
+
+export function isObsolete(reason: StrayReason): boolean {
+  return reason === 'deleted' || reason === 'moved'
+}
+
+function isFullyInSync(image: MetadataImage, { replicas, isr, leader }: PartitionImage): boolean {
+  return isr.includes(leader) && replicas.every((id) => isr.includes(id) && isAlive(image, id))
+}
