@@ -193,6 +193,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'process.roles': 'If set, it must be broker,controller: every broker can become the controller.',
   'producer.id.expiration.ms':
     'The state of an idempotent producer expires at the first retention check after this time without a write.',
+  'producer.id.max.idle.states':
+    'How many producer states that have been idle for 10 minutes a broker keeps; the oldest expire early. Each takes 180 to 360 bytes. With -1 it keeps 400,000 for each GiB of its memory limit, and at most 250,000 in one partition.',
   'queued.max.request.bytes':
     'The size of the memory pool for requests, at least socket.request.max.bytes. With -1 it is 128 MiB, or less in a process with little memory.',
   'quota.window.num': 'The number of sample windows for client quotas.',

@@ -77,6 +77,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   // The value is sensitive because it may contain a password.
   string('metadata.store', 'embedded', { importance: 'high', sensitive: true, valid: { nonNull: true } }),
   string('object.store', null, { importance: 'high' }),
+  long('producer.id.max.idle.states', '-1', { update: 'cluster-wide', valid: { min: 1, also: [-1] }, level: 1 }),
   boolean('registry.allow.anonymous', 'false'),
   password('registry.token', null, { sensitive: true, valid: { nonEmpty: true } }),
   string(GROUPS_CLAIM, null, { valid: { nonEmpty: true } }),

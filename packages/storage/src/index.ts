@@ -33,7 +33,7 @@ export type { LogHistory } from './log-changes.ts'
 export { CorruptLogError, LogOfflineError, RemoteLogError } from './log-errors.ts'
 export type { LogOptions } from './log-opening.ts'
 export type { CompactionSources } from './log-segments.ts'
-export { ProducerBudget } from './producers/producer-budget.ts'
+export { type IdleProducerLimits, ProducerBudget } from './producers/producer-budget.ts'
 export {
   type DescribedProducer,
   isSnapshot,

@@ -71,7 +71,7 @@ export interface LogOptions {
   readonly journal?: Journal | null
   /** Shared by the logs of the log directory. Default: the kernel writes back what no fsync covers. */
   readonly writeback?: UnsyncedWriteback | undefined
-  /** Shared by the logs of the broker. Default: idle producers are bounded only for this log. */
+  /** Shared by the logs of the broker. Default: no producer expires early. */
   readonly producerBudget?: ProducerBudget | undefined
   /** Shared by the logs of the broker. Default: the log writes in the iteration of its append, however long that takes. */
   readonly writeTurns?: WriteTurns

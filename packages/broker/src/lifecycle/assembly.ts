@@ -72,7 +72,7 @@ import { BrokerLinks } from './lazy-links.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 import type { ListenerChanges, ListenerChangesOptions } from './listener-changes.ts'
 import { BrokerListeners } from './listeners.ts'
-import { memoryPools } from './memory-pools.ts'
+import { idleProducerLimits, memoryPools } from './memory-pools.ts'
 import type { BrokerStorage } from './open-storage.ts'
 
 /** The fraction of the process's file descriptors that idle segments may keep, unless connections or other files need them. */
@@ -358,7 +358,12 @@ function makeLogs(
   const { descriptors = null } = ports
   const openSegments = new OpenSegments({ filesMax, descriptors, replyBytes, fileSender: sends.files })
   lifetime.parts.use(descriptors?.onScarce(() => openSegments.freeDescriptors()))
-  const producerBudget = new ProducerBudget({ clock, timers })
+  const producerBudget = new ProducerBudget({
+    clock,
+    timers,
+    logger,
+    limits: () => idleProducerLimits(config(), ports.memoryBytesMax()),
+  })
   const decoder = new BatchDecoder(lifetime.parts.use(ports.openThreads(ports)))
   const partitions: Partitions = lifetime.parts.use(
     new Partitions({

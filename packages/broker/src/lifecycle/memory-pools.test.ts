@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { brokerConfig } from '../testing/broker-fixture.ts'
-import { memoryPools } from './memory-pools.ts'
+import { idleProducerLimits, memoryPools } from './memory-pools.ts'
 
 const MEBIBYTE = 1_048_576
 
@@ -26,4 +26,12 @@ test('explicitly configured pool sizes apply even with a low container memory li
   }
   assert.deepEqual(sharesOf(512, given), [200, 64, 64, 100])
   assert.deepEqual(sharesOf(4096, { 'socket.request.max.bytes': String(300 * MEBIBYTE) }), [300, 96, 128, 128])
+})
+
+test('the limit of idle producers grows with the memory limit, and a configured one applies to single partitions too', () => {
+  const limitsOf = (mebibytes: number, settings = {}) =>
+    idleProducerLimits(brokerConfig(settings), mebibytes * MEBIBYTE)
+  assert.deepEqual(limitsOf(256), { brokerMax: 100_000, logMax: 250_000 })
+  assert.deepEqual(limitsOf(4096), { brokerMax: 1_600_000, logMax: 250_000 })
+  assert.deepEqual(limitsOf(256, { 'producer.id.max.idle.states': '900000' }), { brokerMax: 900_000, logMax: 900_000 })
 })

@@ -4,6 +4,7 @@
  * process, V8's heap and allocator overhead. Explicit settings take precedence.
  */
 import type { BrokerConfig } from '@ottla/config'
+import type { IdleProducerLimits } from '@ottla/storage'
 
 const MEBIBYTE = 1_048_576
 const REQUEST_BYTES_DEFAULT = 128 * MEBIBYTE
@@ -14,6 +15,11 @@ const NEWEST_RECORD_BYTES_DEFAULT = 128 * MEBIBYTE
 const SHARE_DIVISOR = 8
 /** The minimum size of a pool, which is enough for a few requests at a time. */
 const SHARE_BYTES_MIN = 4 * MEBIBYTE
+const GIBIBYTE = 1024 * MEBIBYTE
+/** Their rows take a sixteenth of the memory. */
+const IDLE_PRODUCERS_PER_GIBIBYTE = 400_000
+/** A snapshot of this many states is built in one turn of the event loop. */
+const LOG_IDLE_PRODUCERS_MAX = 250_000
 const DEDUPE_BUFFER = 'log.cleaner.dedupe.buffer.size'
 
 export interface MemoryPools {
@@ -48,4 +54,11 @@ export function memoryPools(config: BrokerConfig, processBytesMax: number): Memo
       ? config.int(DEDUPE_BUFFER)
       : Math.min(config.int(DEDUPE_BUFFER), shareBytes),
   }
+}
+
+export function idleProducerLimits(config: BrokerConfig, processBytesMax: number): IdleProducerLimits {
+  const statesMax = config.int('producer.id.max.idle.states')
+  if (statesMax > 0) return { brokerMax: statesMax, logMax: statesMax }
+  const brokerMax = Math.floor((processBytesMax / GIBIBYTE) * IDLE_PRODUCERS_PER_GIBIBYTE)
+  return { brokerMax, logMax: LOG_IDLE_PRODUCERS_MAX }
 }

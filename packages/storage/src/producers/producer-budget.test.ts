@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { SlicedJobs } from '@ottla/base/time'
 import type { Log } from '../log.ts'
 import { LogFixture, testBatch } from '../testing/log-fixture.ts'
-import { ProducerBudget } from './producer-budget.ts'
-import { EARLY_EXPIRY_MS, ProducerStates } from './producer-state.ts'
+import { EARLY_EXPIRY_MS, ProducerBudget } from './producer-budget.ts'
+import { ProducerStates } from './producer-state.ts'
 
 const LOGS = 10
 const IDLE_MAX = 100
@@ -12,7 +13,9 @@ const IDLE_MAX = 100
 async function brokerOf() {
   const fixture = new LogFixture()
   const { time } = fixture
-  const budget = new ProducerBudget({ clock: time, timers: time, idleMax: IDLE_MAX })
+  const logger = new MemoryLogger()
+  const limits = { brokerMax: IDLE_MAX, logMax: IDLE_MAX }
+  const budget = new ProducerBudget({ clock: time, timers: time, logger, limits: () => limits })
   const open = (index: number, more = {}) =>
     fixture.finished(fixture.open({ directory: `/data/t-${index}`, producerBudget: budget, ...more }))
   const logs: Log[] = []
@@ -28,7 +31,7 @@ async function brokerOf() {
     budget.check()
     await time.run(1)
   }
-  return { fixture, time, budget, logs, open, write, check }
+  return { fixture, time, logger, limits, budget, logs, open, write, check }
 }
 
 function idsOf(log: Log): number[] {
@@ -48,6 +51,46 @@ test('the producers that have been idle longest expire when all logs together ha
   await check()
   for (const log of logs) assert.deepEqual(idsOf(log), [10, 11, 12, 13, 20])
   assert.deepEqual([budget.count, budget.earlyExpirations.value], [50, 60])
+})
+
+test('a raised limit applies at the next check, and only the first early expiry is logged', async () => {
+  const { time, logger, limits, budget, write, check } = await brokerOf()
+  await write(0, 20)
+  limits.brokerMax = 200
+  await time.run(EARLY_EXPIRY_MS)
+  await check()
+  assert.deepEqual([budget.count, logger.lines], [200, []])
+  for (const firstId of [100, 200]) {
+    await write(firstId, 20)
+    await time.run(EARLY_EXPIRY_MS)
+    await check()
+  }
+  assert.deepEqual([budget.count, budget.earlyExpirations.value, logger.lines.length], [200, 400, 1])
+  assert.match(logger.lines[0]!.message, /^This broker has more than 200 .* idle for 19 minutes expire early/)
+})
+
+test('a log with too many idle producers loses its oldest, and the other logs keep older ones', async () => {
+  const { fixture, time, limits, logs, write, check } = await brokerOf()
+  limits.logMax = 3
+  await write(0, 1)
+  for (let producerId = 1; producerId <= 5; producerId++) {
+    await time.run(1000)
+    fixture.append(logs[0]!, { producerId, producerEpoch: 0, baseSequence: 0 })
+  }
+  await time.run(EARLY_EXPIRY_MS)
+  await check()
+  assert.deepEqual(logs.slice(0, 2).map(idsOf), [[3, 4, 5], [0]])
+})
+
+test('a replay after a snapshot keeps the idle producers of a log, however many they are', () => {
+  const states = new ProducerStates(Number.POSITIVE_INFINITY)
+  const batch = testBatch({ producerId: 0, producerEpoch: 0, baseSequence: 0 })
+  const producerIdLowAt = 47
+  for (let producerId = 0; producerId < 50_000; producerId++) {
+    batch.writeUInt32BE(producerId, producerIdLowAt)
+    states.applied(batch, 0, 2e12 + producerId * 1000)
+  }
+  assert.equal(states.count, 50_000)
 })
 
 test('recently active producers and open transactions are retained beyond the budget', async () => {
@@ -76,6 +119,7 @@ test('new producers displace idle ones without a periodic check', async () => {
 test('states leave the budget with their log, and are bounded again when they are loaded', async () => {
   const { fixture, time, budget, logs, open, write } = await brokerOf()
   await write(0, 20)
+  await time.run(1000)
   await fixture.finished(logs[0]!.changes.truncateTo(10))
   assert.equal(budget.count, 190)
   for (const log of logs) await fixture.finished(log[Symbol.asyncDispose]())
@@ -93,7 +137,12 @@ test('states leave the budget with their log, and are bounded again when they ar
 test('a sweep over many logs is spread over event loop iterations', () => {
   const turns: (() => void)[] = []
   const { time } = new LogFixture()
-  const budget = new ProducerBudget({ clock: time, timers: { endOfTurn: (act) => void turns.push(act) }, idleMax: 1 })
+  const budget = new ProducerBudget({
+    clock: time,
+    timers: { endOfTurn: (act) => void turns.push(act) },
+    logger: new MemoryLogger(),
+    limits: () => ({ brokerMax: 1, logMax: 1 }),
+  })
   const batch = testBatch({ producerId: 1, producerEpoch: 0, baseSequence: 0 })
   for (let index = 0; index < 10_000; index++) {
     const states = new ProducerStates(Number.POSITIVE_INFINITY)

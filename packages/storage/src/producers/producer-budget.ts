@@ -5,15 +5,19 @@
  * Invariant: a state expires early only if it has no open transaction, and has been idle for `EARLY_EXPIRY_MS`. Other states are
  * never limited, because a retry of their batches would become a duplicate. Among the idle states, the oldest expire first.
  *
- * A sweep first finds the idle time from which states exceed the budget, and then expires those. It runs when many states were added, and on each call of
- * `check`, because states also become idle without any event.
+ * A sweep first finds the idle time from which states exceed the budget, and then expires those. It runs when many states were added, and
+ * on each call of `check`, because states also become idle without any event.
  */
 import { Counter } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
 import { type Clock, type DeletionTime, deletionTime, type Timers } from '@ottla/base/time'
-import { EARLY_EXPIRY_MS, type ProducerObserver, type ProducerStates } from './producer-state.ts'
+import type { ProducerObserver, ProducerStates } from './producer-state.ts'
 
-/** The number of idle states that a broker retains. */
-const IDLE_PRODUCERS_MAX = 20_000
+/**
+ * The idle time in ms from which a producer may expire early, because there are too many. It exceeds the clients' retry period. An
+ * application that creates a producer for each record would otherwise exhaust the broker's memory within a day.
+ */
+export const EARLY_EXPIRY_MS = 600_000
 
 /** The next sweep starts when the states have grown by this factor, so that the cost for each added state is constant. */
 const GROWTH_FACTOR = 1.5
@@ -22,27 +26,40 @@ const STATES_PER_TURN_MAX = 100_000
 /** Visiting a log costs as much as visiting this many states. */
 const STATES_PER_LOG = 50
 
+/**
+ * Idle times are counted in classes, because sorting millions of them would block the event loop. Each class is this much wider than the
+ * previous one. The first spans 0.3 s, and the last begins after decades.
+ */
+const CLASS_GROWTH = 1 / 2048
+const CLASSES = 32_768
+
+/** The numbers of idle states that are retained. */
+export interface IdleProducerLimits {
+  readonly brokerMax: number
+  /** The states of one log are stored in one turn of the event loop, so its limit may be lower. */
+  readonly logMax: number
+}
+
 export interface ProducerBudgetOptions {
   readonly clock: Clock
   readonly timers: Pick<Timers, 'endOfTurn'>
-  readonly idleMax?: number
+  readonly logger: Pick<Logger, 'warn'>
+  /** Read at each check. */
+  readonly limits: () => IdleProducerLimits
 }
 
 export class ProducerBudget implements ProducerObserver {
   /** Counts the states that were removed before `producer.id.expiration.ms`. */
   readonly earlyExpirations = new Counter()
   readonly #options: ProducerBudgetOptions
-  readonly #idleMax: number
   readonly #logs = new Set<ProducerStates>()
   /** An upper bound on the number of states. A sweep corrects it. */
   #countBound = 0
-  #sweepsAt: number
+  #sweepsAt = 0
   #sweep: Iterator<number> | null = null
 
   constructor(options: ProducerBudgetOptions) {
     this.#options = options
-    this.#idleMax = options.idleMax ?? IDLE_PRODUCERS_MAX
-    this.#sweepsAt = this.#idleMax * GROWTH_FACTOR
   }
 
   /** The number of states in memory. O(logs). */
@@ -71,14 +88,14 @@ export class ProducerBudget implements ProducerObserver {
     if (this.#countBound >= this.#sweepsAt) this.check()
   }
 
-  expiredEarly(count: number): void {
-    this.earlyExpirations.add(count)
-  }
-
   /** Starts a sweep if the budget may be exceeded. */
   check(): void {
-    if (this.#sweep !== null || this.#countBound <= this.#idleMax) return
-    this.#sweep = this.#sweepLogs()
+    if (this.#sweep !== null) return
+    const limits = this.#options.limits()
+    const lowestMax = Math.min(limits.brokerMax, limits.logMax)
+    this.#sweepsAt = lowestMax * GROWTH_FACTOR
+    if (this.#countBound <= lowestMax) return
+    this.#sweep = this.#sweepAll(limits)
     this.#options.timers.endOfTurn(this.#continueSweep)
   }
 
@@ -94,43 +111,65 @@ export class ProducerBudget implements ProducerObserver {
   #endSweep(): void {
     this.#sweep = null
     this.#countBound = this.count
-    this.#sweepsAt = Math.max(this.#idleMax, this.#countBound) * GROWTH_FACTOR
+    this.#sweepsAt = Math.max(this.#sweepsAt, this.#countBound * GROWTH_FACTOR)
   }
 
   /** Yields the number of states that each step has visited. Logs that join meanwhile are visited too. */
-  *#sweepLogs(): Generator<number> {
+  *#sweepAll({ brokerMax, logMax }: IdleProducerLimits): Generator<number> {
+    for (const states of this.#logs) {
+      if (states.count > logMax) yield* this.#sweepLogs([states], { idleMax: logMax, scope: 'A partition' })
+    }
+    if (this.count > brokerMax) yield* this.#sweepLogs(this.#logs, { idleMax: brokerMax, scope: 'This broker' })
+  }
+
+  *#sweepLogs(logs: Iterable<ProducerStates>, limit: ReachedLimit): Generator<number> {
     const { clock } = this.#options
     const began = deletionTime(clock)
-    const idleMs = yield* this.#idleMsToExpire(began)
+    const idleMs = yield* idleMsToExpire(logs, began, limit.idleMax)
     if (idleMs === Number.POSITIVE_INFINITY) return
-    for (const states of this.#logs) {
+    for (const states of logs) {
       const { count } = states
       // The clock is read again, because a state that was used meanwhile would seem to be from the future, and be dated back.
       const time = deletionTime(clock)
-      this.expiredEarly(states.removeIdle(time, idleMs + Math.max(0, time.nowMs - began.nowMs)))
+      const removed = states.removeIdle(time, idleMs + Math.max(0, time.nowMs - began.nowMs))
+      if (removed > 0 && this.earlyExpirations.value === 0) this.#logFirstExpiry(limit, idleMs)
+      this.earlyExpirations.add(removed)
       yield count
     }
   }
 
-  /** Returns the idle time of the first state that exceeds the budget, in ascending order. Infinity if none does. */
-  *#idleMsToExpire(time: DeletionTime): Generator<number, number> {
-    const shortest = new Float64Array(2 * this.#idleMax + 1)
-    let count = 0
-    let limitMs = Number.POSITIVE_INFINITY
-    const trim = (): void => {
-      limitMs = shortest.subarray(0, count).sort()[this.#idleMax]!
-      count = this.#idleMax + 1
-    }
-    const add = (idleMs: number): void => {
-      if (idleMs < EARLY_EXPIRY_MS || idleMs >= limitMs) return
-      shortest[count++] = idleMs
-      if (count === shortest.length) trim()
-    }
-    for (const states of this.#logs) {
-      states.visitIdleTimes(time, add)
-      yield states.count
-    }
-    if (count > this.#idleMax) trim()
-    return limitMs
+  #logFirstExpiry({ idleMax, scope }: ReachedLimit, idleMs: number): void {
+    this.#options.logger.warn(
+      `${scope} has more than ${idleMax} states of idle producers, so those that have been idle for ${Math.floor(idleMs / 60_000)} minutes expire early. If such a producer retries a batch, it can be stored twice. Reuse producers, or raise producer.id.max.idle.states. Further expirations are only counted, in ottla_producer_states_expired_early_total`,
+      { event: 'producer-states.expired-early' },
+    )
   }
+}
+
+interface ReachedLimit {
+  readonly idleMax: number
+  /** What the limit applies to, for the log. */
+  readonly scope: string
+}
+
+/** Returns the idle time from which states must expire, so that at most `idleMax` idle ones remain. Infinity if none must. */
+function* idleMsToExpire(
+  logs: Iterable<ProducerStates>,
+  time: DeletionTime,
+  idleMax: number,
+): Generator<number, number> {
+  const counts = new Uint32Array(CLASSES)
+  const add = (idleMs: number): void => {
+    if (idleMs < EARLY_EXPIRY_MS) return
+    counts[Math.min(CLASSES - 1, Math.floor(Math.log(idleMs / EARLY_EXPIRY_MS) / CLASS_GROWTH))]!++
+  }
+  for (const states of logs) {
+    states.visitIdleTimes(time, add)
+    yield states.count
+  }
+  for (let index = 0, count = 0; index < CLASSES; index++) {
+    count += counts[index]!
+    if (count > idleMax) return EARLY_EXPIRY_MS * Math.exp(index * CLASS_GROWTH)
+  }
+  return Number.POSITIVE_INFINITY
 }

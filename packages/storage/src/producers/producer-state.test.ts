@@ -6,9 +6,6 @@ import { keyedBatch } from '../testing/compaction-fixture.ts'
 import { NOW_MS, type TestBatch, testBatch } from '../testing/log-fixture.ts'
 import { lastOfProducersIn, ProducerStates, storedProducers } from './producer-state.ts'
 
-/** The position of the producer id in a batch header. */
-const PRODUCER_ID_AT = 43
-
 function batch(baseSequence: number, fields: TestBatch = {}): Buffer {
   return testBatch({ producerId: 7, producerEpoch: 2, baseSequence, ...fields })
 }
@@ -335,24 +332,6 @@ test('a snapshot stores −1 for a producer without batches, and its entry count
   assert.equal(restoredFrom(statesAfter()).count, 0)
 })
 
-test('idle producers expire after only ten minutes if a partition has too many producers', () => {
-  const states = statesAfter(batch(0, { producerId: 0, transactional: true }))
-  const [first, minuteMs] = [batch(0), 60_000]
-  const append = (producerId: number, nowMs: number) => {
-    first.writeBigInt64BE(BigInt(producerId), PRODUCER_ID_AT)
-    states.applied(first, 0, nowMs)
-  }
-  for (let producerId = 1; producerId <= 30_000; producerId++)
-    append(producerId, NOW_MS + Math.floor(producerId / 1000) * minuteMs)
-  // The 20,001st producer appended its batch after 20 minutes.
-  assert.equal(states.count, 1 + 30_000 - 10_999)
-  assert.equal(states.isInTransaction(0), true)
-  assert.deepEqual(
-    [10_999, 11_000].map((id) => states.remembersBatchesOf(id)),
-    [false, true],
-  )
-})
-
 test('the last batch of a producer is its newest, and a batch without a sequence has none', () => {
   const three = [0, 1, 2].map((n) => batch(n, { baseOffset: 10 + n }))
   const states = statesAfter(...three, batch(-1, { producerId: 8, baseOffset: 13 }))
@@ -381,22 +360,4 @@ test('an append at time 0 counts as the last activity, whatever its timestamps',
   const states = statesAfter()
   states.applied(batch(0), 0, 0)
   assert.deepEqual([check(states, batch(9), DAY_MS - 1), check(states, batch(9), DAY_MS)], [OUT_OF_ORDER, APPEND])
-})
-
-test('the 20,001st producer starts a scan for idle ones, and the next scan waits for twice as many as remain', () => {
-  const [first, idleMs] = [batch(0), 600_000]
-  for (const [laterMs, count] of [
-    [idleMs, 1],
-    [idleMs - 1, 20_002],
-  ] as const) {
-    const states = statesAfter()
-    const append = (producerId: number, nowMs: number) => {
-      first.writeUInt32BE(producerId, PRODUCER_ID_AT + 4)
-      states.applied(first, 0, nowMs)
-    }
-    for (let producerId = 0; producerId < 20_000; producerId++) append(producerId, NOW_MS)
-    append(20_000, NOW_MS + laterMs)
-    if (laterMs < idleMs) append(20_001, NOW_MS + idleMs)
-    assert.equal(states.count, count)
-  }
 })

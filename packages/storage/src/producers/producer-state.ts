@@ -43,17 +43,6 @@ import {
 import type { AbortedTransaction } from '../segment/transaction-index.ts'
 import { type ProducerState, ProducerTable, type RememberedBatch } from './producer-table.ts'
 
-/**
- * The idle time in ms from which a producer may expire early, because there are too many. It exceeds the clients' retry period. An
- * application that creates a producer for each record would otherwise exhaust the broker's memory within a day.
- */
-export const EARLY_EXPIRY_MS = 600_000
-/**
- * Above this many producers in one log, idle ones expire early. This also bounds a state that no `ProducerBudget` covers, during recovery
- * and uploads.
- */
-const EARLY_EXPIRY_THRESHOLD = 20_000
-
 const SNAPSHOT_VERSION = 1
 const CRC_AT = 2
 const COUNT_AT = 6
@@ -104,8 +93,6 @@ interface EndedTransaction {
 
 export interface ProducerObserver {
   added(count: number): void
-  /** Called when producers were removed before `producer.id.expiration.ms`. */
-  expiredEarly(count: number): void
 }
 
 export class ProducerStates {
@@ -114,8 +101,6 @@ export class ProducerStates {
   #open = new Map<number, number>()
   /** The completed transactions whose markers may not be replicated yet, in offset order. */
   #ended: EndedTransaction[] = []
-  /** The producer count that triggers the next scan for idle producers. Scans are rare enough for their amortized cost to be low. */
-  #countMax = EARLY_EXPIRY_THRESHOLD
   /** `producer.id.expiration.ms`: how long a producer's state is retained after its last batch. */
   expirationMs: number
   observer: ProducerObserver | null = null
@@ -249,7 +234,6 @@ export class ProducerStates {
         this.#states.clear()
       return null
     }
-    if (this.#states.count >= this.#countMax) this.#expireIdle(nowMs)
     const state = this.#stateFor(producerId, batchProducerEpoch(buffer, at))
     const attributes = batchAttributes(buffer, at)
     // With LogAppendTime the batch contains its append time.
@@ -301,12 +285,6 @@ export class ProducerStates {
   /** Expires producers whose last batch is too old, unless they have an open transaction. */
   removeExpired(nowMs: number, deletionMs = nowMs): void {
     this.removeIdle({ nowMs, deletionMs }, this.expirationMs)
-  }
-
-  #expireIdle(nowMs: number): void {
-    const removed = this.removeIdle({ nowMs }, Math.min(this.expirationMs, EARLY_EXPIRY_MS))
-    this.observer?.expiredEarly(removed)
-    this.#countMax = Math.max(EARLY_EXPIRY_THRESHOLD, 2 * this.count)
   }
 
   /** Expires the producers that have been idle for at least `idleMs`, and returns their number. O(producers). */
