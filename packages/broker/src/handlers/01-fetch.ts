@@ -50,6 +50,7 @@ const OFFSET_MAX = BigInt(Number.MAX_SAFE_INTEGER)
 export function fetch(parts: Parts): ServedApi<typeof Fetch> {
   const handle: Handler<typeof Fetch> = (context, request) => {
     const requested = sessionRequest(context, request)
+    if (requested.isFollower) context.acceptFollower()
     const session = parts.fetchSessions.start(requested)
     if (session.kind === 'rejected') {
       return { errorCode: errorCode(session.error), sessionId: 0, responses: [] }

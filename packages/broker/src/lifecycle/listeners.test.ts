@@ -67,7 +67,16 @@ function listenersWith(dynamic: Settings = {}, more: Settings = {}, image = IMAG
     return '10.0.0.1'
   }
   const random = seededRandom(1)
-  const ports = { network: { listen }, clock: time, timers: time, logger, certificateFiles: files, addressOf, random }
+  const ports = {
+    network: { listen },
+    clock: time,
+    timers: time,
+    logger,
+    certificateFiles: files,
+    addressOf,
+    random,
+    memoryBytesMax: () => 2 ** 30,
+  }
   const limits = new ConnectionLimits()
   const served: ClientIdentity[] = []
   const handle = (identity: ClientIdentity) => {
@@ -163,7 +172,7 @@ test('the sockets follow the settings, and the services are notified only of cha
   await it.change({ listeners: `${A},C://broker:2` })
   assert.deepEqual(it.lists, ['A:1:1,B:2:2', 'A:1:1,C:3:3', 'A:1:1,C:3:30', 'A:1:1,C:2:2'])
   assert.deepEqual(it.listeners.limits().slice(0, 2), [
-    { name: 'unsent_response_bytes', used: 0, max: 500 },
+    { name: 'unsent_response_bytes', used: 0, max: 2 ** 27 },
     { name: 'send_buffer_bytes', used: 0, max: 5 },
   ])
   assert.equal(it.listeners.limits().filter(({ name }) => name === 'unauthenticated_request_bytes').length, 2)

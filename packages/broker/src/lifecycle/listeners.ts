@@ -31,6 +31,7 @@ import type { Authorizer } from '../security/authorizer.ts'
 import type { SaslMechanism } from '../security/sasl/mechanism.ts'
 import type { SaslOptions } from '../security/sasl/mechanisms.ts'
 import type { BrokerPorts, OpenListener, StartOptions } from '../start-options.ts'
+import { memoryPools } from './memory-pools.ts'
 
 /** The pseudo listener name under which the HTTP endpoint's TLS settings are configured. */
 const HTTP = 'HTTP'
@@ -139,7 +140,7 @@ export class BrokerListeners implements AsyncDisposable {
       requests,
       pool,
       turn: new TurnBudget({ ...ports, isHurried }),
-      unsent: new UnsentResponses(shared.replyBytes),
+      unsent: new UnsentResponses(memoryPools(config(), ports.memoryBytesMax()).unsentBytes),
       frames: new RequestMemory(frames),
     }
     const opening = this.#openAll(config(), boundBefore)

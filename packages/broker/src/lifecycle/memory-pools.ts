@@ -27,6 +27,8 @@ export interface MemoryPools {
   readonly replyBytes: number
   /** The buffers into which ranges of files are read for TLS. Their encrypted copies take as much again. */
   readonly sliceBytes: number
+  /** Responses without records that clients have not read. Connections are closed at this limit, so it grows with the memory. */
+  readonly unsentBytes: number
   readonly newestRecordBytes: number
   /** The size of the log cleaner's key map. */
   readonly compactionBytes: number
@@ -49,6 +51,7 @@ export function memoryPools(config: BrokerConfig, processBytesMax: number): Memo
         : Math.min(Math.max(REQUEST_BYTES_DEFAULT, requestBytesMax), shareBytes),
     replyBytes: Math.min(REPLY_BYTES_DEFAULT, shareBytes),
     sliceBytes: Math.min(SLICE_BYTES_DEFAULT, Math.floor(shareBytes / 2)),
+    unsentBytes: shareBytes,
     newestRecordBytes: Math.min(NEWEST_RECORD_BYTES_DEFAULT, shareBytes),
     compactionBytes: config.isSet(DEDUPE_BUFFER)
       ? config.int(DEDUPE_BUFFER)

@@ -58,7 +58,7 @@ class Fixture {
   readonly logger = new MemoryLogger()
   readonly share = new ByteBudget('frames', 10_000_000)
   readonly turn = new TurnBudget({ clock: this.time, timers: this.time })
-  readonly unsent = new UnsentResponses(new ByteBudget('replies', 100_000_000))
+  readonly unsent = new UnsentResponses(100_000_000)
   readonly sends = new SendScheduler({ clock: this.time, timers: this.time, files: null })
   readonly calls: Call[] = []
   /** The handler for subsequent requests. By default, the response is deferred until the test resolves it. */
@@ -138,6 +138,11 @@ class Fixture {
       requestBytes(Fetch, VERSION, PIPELINED, { correlationId, clientId: null }),
     )
     await this.write(...bytes)
+  }
+
+  /** Holds a response of another connection. */
+  holdForOther(bytes: number): () => void {
+    return this.unsent.hold([], bytes, { isEncrypted: false, drop: () => {} }).release
   }
 
   /** Correlation IDs of the received responses, in order. */
@@ -568,16 +573,6 @@ test('the requests of a single read are spread over several turns if they exceed
   assert.equal(fixture.calls.length, 20)
 })
 
-test('a request waits while the unsent responses of other clients fill their memory', async () => {
-  const fixture = await Fixture.open()
-  const release = fixture.unsent.add(Metadata.key, fixture.unsent.bytesMax)
-  await fixture.write(METADATA)
-  assert.equal(fixture.calls.length, 0)
-  release()
-  await fixture.time.settle()
-  assert.equal(fixture.calls.length, 1)
-})
-
 test('buffered requests are not processed until all overlapping throttle periods have ended', async () => {
   const fixture = await Fixture.open()
   fixture.handle = () => {
@@ -640,24 +635,48 @@ test('a connection waits among those that move records only if it is a client’
   }
 })
 
-test('while unsent responses fill their pool, a client’s request for a large one waits, and a broker’s does not', async () => {
-  for (const [kind, whileFull, afterwards] of [
-    ['client', 0, 1],
-    ['broker', 1, 1],
-    ['closed', 0, 0],
-  ] as const) {
+test('while unsent responses fill their memory, a client waits only until it has read its own', async () => {
+  const fixture = await Fixture.open()
+  fixture.holdForOther(fixture.unsent.bytesMax)
+  fixture.reservesMemory = false
+  fixture.handle = () => replyOf(900_000)
+  await fixture.send(1, 2)
+  assert.deepEqual(fixture.arrived(), [1, 2])
+  fixture.client.pause()
+  await fixture.send(3, 4)
+  assert.deepEqual([fixture.calls.length, fixture.connection.exhaustsResponseMemory], [3, true])
+  fixture.client.resume()
+  await fixture.time.settle()
+  assert.deepEqual([fixture.arrived(), fixture.connection.exhaustsResponseMemory], [[3, 4], false])
+})
+
+test('a client whose unread response is dropped is disconnected, and a broker is not', async () => {
+  for (const isOfBroker of [false, true]) {
     const fixture = await Fixture.open()
-    Object.defineProperty(fixture.connection, 'isOfBroker', { value: kind === 'broker' })
-    const release = fixture.unsent.add(Metadata.key, fixture.unsent.bytesMax)
-    await fixture.write(METADATA)
-    assert.equal(fixture.calls.length, whileFull)
-    if (kind === 'closed') fixture.connection.destroy()
+    Object.defineProperty(fixture.connection, 'isOfBroker', { value: isOfBroker })
+    const halfBytes = fixture.unsent.bytesMax / 2
+    fixture.holdForOther(halfBytes)
+    fixture.reservesMemory = false
+    fixture.handle = () => replyOf(900_000)
+    fixture.client.pause()
+    await fixture.send(1)
+    fixture.holdForOther(halfBytes)
     await fixture.time.settle()
-    release()
-    assert.equal(fixture.time.pendingTurn, kind === 'client')
-    await fixture.time.settle()
-    assert.equal(fixture.calls.length, afterwards)
+    assert.deepEqual([fixture.closed, fixture.unsent.bytes], [isOfBroker ? 0 : 1, 2 * halfBytes])
   }
+})
+
+test('a follower that has not proven to be a broker is scheduled as one', async (t) => {
+  const fixture = await Fixture.open()
+  const [rest, add] = [t.mock.method(fixture.turn, 'rest'), t.mock.method(fixture.sends, 'add')]
+  fixture.handle = ({ context }) => {
+    context.acceptFollower()
+    fixture.time.stall(TURN_MS_MAX)
+    return replyOf(900_000)
+  }
+  await fixture.send(1, 2)
+  assert.deepEqual([rest.mock.calls[0]!.arguments[1], add.mock.calls[0]!.arguments[1]], ['control', 'brokers'])
+  assert.equal(fixture.connection.isOfBroker, false)
 })
 
 test('a response is counted until it is sent if it is large, unless it has reserved its memory', async (t) => {
@@ -667,14 +686,11 @@ test('a response is counted until it is sent if it is large, unless it has reser
     [100, false, false],
   ] as const) {
     const fixture = await Fixture.open()
-    const add = t.mock.method(fixture.unsent, 'add')
+    const hold = t.mock.method(fixture.unsent, 'hold')
     fixture.reservesMemory = isReserved
     fixture.handle = () => replyOf(bytes)
     await fixture.send(1)
-    assert.deepEqual(
-      add.mock.calls.map((call) => call.arguments[0]),
-      isCounted ? [Fetch.key] : [],
-    )
+    assert.equal(hold.mock.callCount(), isCounted ? 1 : 0)
     assert.deepEqual([fixture.arrived(), fixture.unsent.bytes], [[1], 0])
   }
 })
@@ -693,25 +709,18 @@ test('a small response is counted while its client has not read the earlier ones
   assert.deepEqual([fixture.arrived(), fixture.unsent.bytes], [[1, 2], 0])
 })
 
-for (const event of ['arrives', 'gets memory for its response'] as const) {
-  test(`a request that ${event} when the time budget is spent waits behind the connections that already wait`, async () => {
-    const fixture = await Fixture.open()
-    const { time, turn, unsent, calls } = fixture
-    const isArriving = event === 'arrives'
-    const release = unsent.add(Metadata.key, isArriving ? 0 : unsent.bytesMax)
-    if (!isArriving) await fixture.write(METADATA)
-    const seen: number[] = []
-    turn.isSpent()
-    time.stall(TURN_MS_MAX)
-    turn.rest(() => seen.push(calls.length), 'control')
-    if (isArriving)
-      for (const piece of [METADATA.subarray(0, 9), METADATA.subarray(9)]) fixture.socket.handlers.onData(piece)
-    else release()
-    assert.deepEqual([calls.length, turn.waiting], [0, 2])
-    await time.settle()
-    assert.deepEqual([seen, calls.length], [[0], 1])
-  })
-}
+test('a request that arrives when the time budget is spent waits behind the connections that already wait', async () => {
+  const fixture = await Fixture.open()
+  const { time, turn, calls } = fixture
+  const seen: number[] = []
+  turn.isSpent()
+  time.stall(TURN_MS_MAX)
+  turn.rest(() => seen.push(calls.length), 'control')
+  for (const piece of [METADATA.subarray(0, 9), METADATA.subarray(9)]) fixture.socket.handlers.onData(piece)
+  assert.deepEqual([calls.length, turn.waiting], [0, 2])
+  await time.settle()
+  assert.deepEqual([seen, calls.length], [[0], 1])
+})
 
 test('a large response goes ahead of the clients that wait to send only if it is for a broker', async (t) => {
   for (const isOfBroker of [true, false]) {

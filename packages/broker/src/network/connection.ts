@@ -6,8 +6,8 @@
  * a disconnect during a long poll is detected immediately.
  *
  * Three limits bound the memory that a client can use: the number of requests in flight, the number of unread response bytes, and the
- * memory budget for request frames. A fourth bounds the unread responses of all clients (unsent-responses.ts). The socket is paused when any of
- * these limits is reached, and when the request time budget of the current event loop turn is exhausted (turn-budget.ts).
+ * memory budget for request frames. The socket is paused when any of these limits is reached, and when the request time budget of the
+ * current event loop turn is exhausted (turn-budget.ts). unsent-responses.ts bounds the unread responses of all clients together.
  */
 import { assert, errorMessageOf } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -69,6 +69,8 @@ export interface ClientConnectionOptions {
   readonly turn: TurnBudget
   readonly sends: SendScheduler
   readonly unsent: UnsentResponses
+  /** Called before the connection closes because `unsent` has dropped one of its responses. */
+  readonly onDropped?: (connection: ClientConnection) => void
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Pick<Logger, 'debug' | 'warn' | 'error'>
@@ -96,7 +98,6 @@ const SKIPPED: Dispatched = { reply: null }
 
 /** An entry in the ordered response queue. `reply` is undefined while the response is pending, and null if the request has no response. */
 interface Slot {
-  readonly apiKey: number
   reply: EncodedReply | typeof NEVER | null | undefined
   next: Slot | null
 }
@@ -118,6 +119,8 @@ export class ClientConnection {
   #slotCount = 0
   /** Bytes of completed responses not yet written to the socket. */
   #unsentBytes = 0
+  /** The number of responses that count toward the broker's unsent responses. */
+  #heldResponses = 0
   #isFlushScheduled = false
   /** Number of started requests whose response is pending. */
   #pendingResponses = 0
@@ -162,7 +165,7 @@ export class ClientConnection {
       socket: options.socket,
       sends: options.sends,
       isEncrypted: options.principalOf !== undefined,
-      isOfBroker: () => this.isOfBroker,
+      isOfBroker: () => this.#hasPriority,
       aborted: (reason) => this.#logAborted(reason),
     })
     this.#authenticator = options.login?.(this) ?? null
@@ -172,7 +175,7 @@ export class ClientConnection {
       frameBytesMax: options.frameBytesMax,
       share: options.frames,
       pool: options.pool,
-      mayStart: (apiKey) => this.#isNext(apiKey) && (this.isOfBroker || options.unsent.admits(apiKey, this.#resume)),
+      mayStart: (apiKey) => this.#isNext(apiKey),
       frame: (buffer, start, end) => this.#handle(buffer, start, end),
       stalled: (stalled) => this.#setPaused(stalled),
       ...(options.waits && { waits: options.waits }),
@@ -218,6 +221,16 @@ export class ClientConnection {
   /** Whether the peer has proven that it is a broker of this cluster. */
   get isOfBroker(): boolean {
     return this.#options.client.isBroker
+  }
+
+  /** In a cluster without authorization or authentication, a follower does not prove that it is a broker. */
+  get #hasPriority(): boolean {
+    return this.isOfBroker || this.#options.client.isFollower
+  }
+
+  /** Whether the broker's unsent responses fill their memory, and some of them are this connection's. */
+  get exhaustsResponseMemory(): boolean {
+    return this.#heldResponses > 0 && this.#options.unsent.isFull
   }
 
   /** Whether the client is waiting for a response, for example in a long poll. Such a connection is not idle. */
@@ -306,11 +319,6 @@ export class ClientConnection {
     return this.#pendingResponses === 0 || apiKey === this.#pipelinedKey
   }
 
-  readonly #resume = (): void => {
-    if (this.#options.turn.isSpent()) this.#yield()
-    else this.#continue()
-  }
-
   #yield(): void {
     if (this.#hasYielded) return
     this.#hasYielded = true
@@ -322,7 +330,7 @@ export class ClientConnection {
   get #lane(): Lane {
     const key = this.#lastKey
     const movesRecords = key === Produce.key || key === Fetch.key || key === SHARE_FETCH_KEY
-    return movesRecords && !this.isOfBroker ? 'data' : 'control'
+    return movesRecords && !this.#hasPriority ? 'data' : 'control'
   }
 
   readonly #wake = (): void => {
@@ -354,7 +362,7 @@ export class ClientConnection {
     const now = this.#options.clock.monotonicMs()
     this.#lastActiveMs = now
     this.#lastKey = apiKeyAt(buffer, start)
-    const slot = this.#addSlot(this.#lastKey)
+    const slot = this.#addSlot()
     try {
       const frame = { buffer, start, end, isPipelined: this.#pendingResponses > 0 }
       const isSkipped = this.#gracefulClose !== null && this.#skips(frame)
@@ -382,8 +390,8 @@ export class ClientConnection {
     return true
   }
 
-  #addSlot(apiKey: number): Slot {
-    const slot: Slot = { apiKey, reply: undefined, next: null }
+  #addSlot(): Slot {
+    const slot: Slot = { reply: undefined, next: null }
     if (this.#lastSlot === null) this.#firstSlot = slot
     else this.#lastSlot.next = slot
     this.#lastSlot = slot
@@ -425,19 +433,34 @@ export class ClientConnection {
 
   #complete(slot: Slot, reply: EncodedReply | null): void {
     if (this.#closed || this.#hasDroppedResponse) return reply?.release?.()
-    slot.reply = reply && this.#counted(reply, slot.apiKey)
+    slot.reply = reply && this.#counted(reply)
     if (this.#isFlushScheduled) return
     this.#isFlushScheduled = true
     this.#options.timers.soon(this.#flush)
   }
 
-  /** A response with a `release` has reserved its memory already. */
-  #counted(reply: EncodedReply, apiKey: number): EncodedReply {
+  /** A response with a `release` has reserved its memory already. Brokers are few, and must not lose their connections. */
+  #counted(reply: EncodedReply): EncodedReply {
     const bytes = bytesOf(reply)
     this.#unsentBytes += bytes
     const mayStay = bytes >= LARGE_RESPONSE_BYTES_MIN || this.#writer.bufferedBytes > 0
-    if (reply.release !== null || !mayStay) return reply
-    return { parts: reply.parts, release: this.#options.unsent.add(apiKey, bytes) }
+    return reply.release !== null || !mayStay || this.isOfBroker ? reply : this.#held(reply, bytes)
+  }
+
+  #held(reply: EncodedReply, bytes: number): EncodedReply {
+    const { unsent, principalOf, onDropped } = this.#options
+    const drop = (): void => {
+      if (this.isLeaving || this.#closed) return
+      onDropped?.(this)
+      this.destroy()
+    }
+    const held = unsent.hold(reply.parts, bytes, { isEncrypted: principalOf !== undefined, drop })
+    this.#heldResponses++
+    const release = (): void => {
+      this.#heldResponses--
+      held.release()
+    }
+    return { parts: held.parts, release }
   }
 
   #failed(slot: Slot, error: unknown): void {
@@ -532,7 +555,8 @@ export class ClientConnection {
       this.#gracefulClose !== 'responding' &&
       !this.#closed &&
       this.requestsInFlight < REQUESTS_IN_FLIGHT_MAX &&
-      this.#unreadBytes < UNREAD_REPLY_BYTES_MAX
+      this.#unreadBytes < UNREAD_REPLY_BYTES_MAX &&
+      !this.exhaustsResponseMemory
     )
   }
 
@@ -603,7 +627,6 @@ export class ClientConnection {
     this.#closed = true
     this.#pause?.timer.cancel()
     this.#gracefulCloseTimer?.cancel()
-    this.#options.unsent.withdraw(this.#resume)
     this.#assembler.close()
     this.#writer.close()
     this.#dropSlots()

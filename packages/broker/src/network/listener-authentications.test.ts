@@ -82,7 +82,7 @@ async function connected({ principalOf, next, idleMsMax = -1 }: Script) {
     pool: new FramePool({ bytesMax: 0 }),
     turn: new TurnBudget({ clock: time, timers: time }),
     sends: new SendScheduler({ clock: time, timers: time, files: null }),
-    unsent: new UnsentResponses(replyBytes),
+    unsent: new UnsentResponses(1_000_000),
     clock: time,
     timers: time,
   } as unknown as ListenerOptions)

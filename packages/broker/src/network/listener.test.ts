@@ -102,7 +102,7 @@ test('a starting broker closes new connections if other brokers are available, a
     logger: new MemoryLogger(),
     frames: new RequestMemory(new ByteBudget('frames', 1000)),
     replyBytes: new ByteBudget('replies', 1000),
-    unsent: new UnsentResponses(new ByteBudget('replies', 1000)),
+    unsent: new UnsentResponses(1000),
     clock: time,
     timers: time,
     othersServe: () => othersServe,
@@ -144,7 +144,7 @@ test('errors when accepting connections are logged at most once per second', asy
     timers: time,
     frames: new RequestMemory(new ByteBudget('frames', 1000)),
     replyBytes: new ByteBudget('replies', 1000),
-    unsent: new UnsentResponses(new ByteBudget('replies', 1000)),
+    unsent: new UnsentResponses(1000),
   })
   for (let i = 0; i < 3; i++) fail?.(new NetworkError('Cannot accept: too many open files', 'EMFILE'))
   await time.run(1000)

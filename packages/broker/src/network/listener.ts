@@ -202,6 +202,7 @@ export class BrokerListener implements AsyncDisposable {
         else if (mechanisms === undefined) limits.outcomes.logins.add()
         this.#options.audit?.login(client, { mechanism, failure: isAccepted ? null : LOGIN_FAILURES[mechanism] })
       },
+      onDropped: (dropped) => this.#closeAsUnread(dropped),
       onClose: (closed) => this.#closed(closed, socket.remoteAddress),
       http: (left, begin) => {
         // The connection still counts toward the connection limits, but from now on the HTTP timeouts apply to it.
@@ -376,16 +377,21 @@ export class BrokerListener implements AsyncDisposable {
    * network.
    */
   #closeUnread(): void {
-    const { replyBytes, sends, unsent } = this.#options
-    const areOthersWaiting = replyBytes.waiting > 0 || sends.slices.isShort || unsent.isFull
+    const { replyBytes, sends } = this.#options
+    const areOthersWaiting = replyBytes.waiting > 0 || sends.slices.isShort
     for (const connection of this.#connections) {
-      if (!connection.isUnread() || !areOthersWaiting) continue
-      this.#options.logger.warn(
-        'Closing a connection with unread responses because other clients are waiting for memory',
-        { event: 'connection.responses-unread', listener: this.name, client: connection.address },
-      )
-      this.#close(connection, 'unread_responses')
+      if (connection.isUnread() && (areOthersWaiting || connection.exhaustsResponseMemory))
+        this.#closeAsUnread(connection)
     }
+  }
+
+  #closeAsUnread(connection: ClientConnection): void {
+    this.#clientLog.warn('Closing a connection with unread responses because other clients need their memory', {
+      event: 'connection.responses-unread',
+      listener: this.name,
+      client: connection.address,
+    })
+    this.#close(connection, 'unread_responses')
   }
 
   #close(connection: ClientConnection, reason: keyof ConnectionLimits['closed']): void {

@@ -37,7 +37,7 @@ export interface ResponseWriterOptions {
   readonly socket: Socket
   readonly sends: SendScheduler
   readonly isEncrypted: boolean
-  /** Whether the peer has proven by now that it is a broker. Default: false. */
+  /** Whether the peer is known by now to be a broker. Default: false. */
   readonly isOfBroker?: () => boolean
   /** Called when the writer has closed the connection because the records of a response are no longer available. */
   readonly aborted: (reason: string) => void

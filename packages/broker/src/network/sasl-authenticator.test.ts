@@ -197,7 +197,7 @@ test('the authentication timeout does not start until the broker is ready to ser
     logger: new MemoryLogger(),
     frames: new RequestMemory(new ByteBudget('frames', 1000)),
     replyBytes: new ByteBudget('replies', 1000),
-    unsent: new UnsentResponses(new ByteBudget('replies', 1000)),
+    unsent: new UnsentResponses(1000),
     sends: new SendScheduler({ clock: time, timers: time, files: null }),
     clock: time,
     timers: time,

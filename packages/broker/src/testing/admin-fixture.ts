@@ -41,6 +41,7 @@ export function contextOf(apiVersion: number, denied: Denied = []): RequestConte
     identify: () => undefined,
     brokerId: null,
     acceptBroker: () => undefined,
+    acceptFollower: () => undefined,
     pauseFor: () => undefined,
     holdNext: () => undefined,
     releaseAfterSend: () => undefined,

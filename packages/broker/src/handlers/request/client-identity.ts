@@ -40,6 +40,8 @@ export class ClientIdentity {
   softwareVersion = 'unknown'
   /** The peer's broker id, if the peer has been verified as a broker in this cluster. */
   brokerId: number | null = null
+  /** Whether the peer has fetched as a follower, and was authorized to. This grants no permission. */
+  isFollower = false
   /** Whether the client authenticated with a delegation token. */
   isTokenAuthenticated = false
   /** Whether the client is still unauthenticated, and so may send only ApiVersions to the dispatcher. */
@@ -212,6 +214,9 @@ export class ClientRequestContext implements RequestContext {
   }
   acceptBroker(brokerId: number): void {
     this.#client.acceptBroker(brokerId)
+  }
+  acceptFollower(): void {
+    this.#client.isFollower = true
   }
   impersonate(caller: ForwardedPrincipal): void {
     this.#client.impersonate(caller)

@@ -55,6 +55,8 @@ export interface RequestContext {
   readonly brokerId: number | null
   /** Records that the peer has been verified as the given broker. From then on, the peer is authorized for all operations. */
   acceptBroker(brokerId: number): void
+  /** Records that the peer has sent an authorized fetch as a follower. From then on, its connection is scheduled as a broker's. */
+  acceptFollower(): void
   /** Whether the client may perform the operation on the resource. The decision is made synchronously from the metadata image. */
   authorize(operation: AclOperation, type: ResourceType, name: string): boolean
   /** Whether the client may perform the operation on any existing or future resource of this type. */
