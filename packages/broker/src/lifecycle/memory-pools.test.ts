@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { brokerConfig } from '../testing/broker-fixture.ts'
-import { idleProducerLimits, memoryPools } from './memory-pools.ts'
+import { guardedProducersMax, idleProducerLimits, memoryPools } from './memory-pools.ts'
 
 const MEBIBYTE = 1_048_576
 
@@ -34,4 +34,9 @@ test('the limit of idle producers grows with the memory limit, and a configured 
   assert.deepEqual(limitsOf(256), { brokerMax: 100_000, logMax: 250_000 })
   assert.deepEqual(limitsOf(4096), { brokerMax: 1_600_000, logMax: 250_000 })
   assert.deepEqual(limitsOf(256, { 'producer.id.max.idle.states': '900000' }), { brokerMax: 900_000, logMax: 900_000 })
+})
+
+test('the limit of transaction guards grows with the memory limit, up to what the heap can hold', () => {
+  const limits = [256, 1024, 65_536].map((mebibytes) => guardedProducersMax(mebibytes * MEBIBYTE))
+  assert.deepEqual(limits, [100_000, 400_000, 2_000_000])
 })

@@ -20,6 +20,10 @@ const GIBIBYTE = 1024 * MEBIBYTE
 const IDLE_PRODUCERS_PER_GIBIBYTE = 400_000
 /** A snapshot of this many states is built in one turn of the event loop. */
 const LOG_IDLE_PRODUCERS_MAX = 250_000
+/** With its waiting batch, a guard takes kilobytes, so this many that are in use would fill the memory. */
+const GUARDS_PER_GIBIBYTE = 400_000
+/** Guards are on V8's heap, which does not grow with the memory. */
+const GUARDS_MAX = 2_000_000
 const DEDUPE_BUFFER = 'log.cleaner.dedupe.buffer.size'
 
 export interface MemoryPools {
@@ -64,4 +68,9 @@ export function idleProducerLimits(config: BrokerConfig, processBytesMax: number
   if (statesMax > 0) return { brokerMax: statesMax, logMax: statesMax }
   const brokerMax = Math.floor((processBytesMax / GIBIBYTE) * IDLE_PRODUCERS_PER_GIBIBYTE)
   return { brokerMax, logMax: LOG_IDLE_PRODUCERS_MAX }
+}
+
+/** The limit on the producers with a verification guard (partition/leader/transaction-guards.ts). */
+export function guardedProducersMax(processBytesMax: number): number {
+  return Math.min(GUARDS_MAX, Math.floor((processBytesMax / GIBIBYTE) * GUARDS_PER_GIBIBYTE))
 }

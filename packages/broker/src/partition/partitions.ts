@@ -41,6 +41,8 @@ export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
   /** The log directory that also holds the cluster's metadata, if there is one. */
   readonly metadataDirectory?: LogDirectory | undefined
   readonly cluster: ClusterPorts
+  /** The limit of the `GuardTable`. */
+  readonly guardedProducersMax?: number
   /** Called when every log directory has failed with a permanent error, or the metadata directory was emptied. */
   readonly onFailure: (error: unknown) => void
   /** Called when a partition's log has been opened, in the same event loop iteration in which `find` starts to return the partition. */
@@ -63,7 +65,7 @@ export class Partitions implements AsyncDisposable {
   /** Applies retention, and counts the deleted segments and bytes. */
   readonly retention: LogRetention
   readonly appendEvents: AppendEvents
-  readonly guardTable = new GuardTable()
+  readonly guardTable: GuardTable
   readonly #deletionGate: DeletionGate
   readonly #replication: Replication
   readonly #ports: PartitionPorts
@@ -86,6 +88,7 @@ export class Partitions implements AsyncDisposable {
   #closedCleanly = false
 
   constructor(options: PartitionsOptions) {
+    this.guardTable = new GuardTable(options.guardedProducersMax)
     this.#options = options
     this.#removals = new DelayedRemovals(options)
     const isCordoned = ({ path }: LogDirectory): boolean => this.#config?.isCordoned(path) === true

@@ -5,6 +5,7 @@ import type { ClientEvent } from '@ottla/client'
 import { createAcls, createPartitions, deleteAcls } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { type Gateway, gatewayFixture } from '../testing/gateway-fixture.ts'
+import { rejectionOfQueue } from './job-routes.ts'
 
 interface Job {
   readonly receipt: string
@@ -161,4 +162,14 @@ test('jobs with a schema that the worker may not read are delivered undecoded, s
     )
     assert.equal(text.includes('secret'), !('console.masked.fields' in settings))
   }
+})
+
+test('while all callers together have too many queues, each can still open a few', () => {
+  for (const [ownCount, allCount, status] of [
+    [99, 3_999, undefined],
+    [100, 100, 429],
+    [3, 4_000, undefined],
+    [4, 4_000, 503],
+  ] as const)
+    assert.equal(rejectionOfQueue(ownCount, allCount)?.status, status)
 })

@@ -16,6 +16,8 @@ const IDLE_MS_MAX = 90_000
 const QUEUES_MAX = 100
 /** The same for all callers together. */
 const ALL_QUEUES_MAX = 4_000
+/** A caller may always have this many, so that those who fill the gateway's limit do not lock the others out. */
+const OWN_QUEUES_MIN = 4
 /** A request stops looking for a decodable job after this many failures, which bounds its cost while the registry is unavailable. */
 const UNDECODABLE_JOBS_MAX = 100
 /**
@@ -132,13 +134,8 @@ function sourceOf(worker: Worker, { client, name }: Pick<Call, 'client' | 'name'
   const { queues, all, locks } = worker
   if (queues.get(name)?.opened?.hasEnded === true) close(worker, name)
   if (!queues.has(name)) {
-    if (queues.size >= QUEUES_MAX)
-      throw new HttpError(429, `This caller has reached its limit of ${QUEUES_MAX} active queues`)
-    if (all.size >= ALL_QUEUES_MAX)
-      throw new HttpError(
-        503,
-        `The gateway has reached its limit of ${ALL_QUEUES_MAX} active queues: try another broker`,
-      )
+    const rejection = rejectionOfQueue(queues.size, all.size)
+    if (rejection !== null) throw rejection
     const source = JobSource.open(client, { queue: name, locks })
     const added: OpenQueue = { source, opened: null, idle: null }
     queues.set(name, added)
@@ -154,6 +151,14 @@ function sourceOf(worker: Worker, { client, name }: Pick<Call, 'client' | 'name'
   queue.idle?.cancel()
   queue.idle = client.ports.timers.after(IDLE_MS_MAX, () => close(worker, name))
   return queue.source
+}
+
+/** Decides whether a caller may open another queue, from its own active queues and those of all callers. */
+export function rejectionOfQueue(ownCount: number, allCount: number): HttpError | null {
+  if (ownCount >= QUEUES_MAX)
+    return new HttpError(429, `This caller has reached its limit of ${QUEUES_MAX} active queues`)
+  if (ownCount < OWN_QUEUES_MIN || allCount < ALL_QUEUES_MAX) return null
+  return new HttpError(503, `The gateway has reached its limit of ${ALL_QUEUES_MAX} active queues: try another broker`)
 }
 
 /** Closes the queue. Acquired jobs stay locked, because their share sessions are independent of the group member. */

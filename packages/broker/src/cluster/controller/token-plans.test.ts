@@ -6,6 +6,7 @@ import { ProtocolError } from '@ottla/protocol'
 import type { AlterToken } from '../commands/controller-client.ts'
 import {
   NAMES_LENGTH_MAX,
+  OWN_TOKENS_MIN,
   planAlterToken,
   planCreateToken,
   planRemoveExpiredTokens,
@@ -31,7 +32,10 @@ test('limits the number of delegation tokens, so that a user cannot fill the met
   assert.equal(outcome(some(TOKENS_PER_USER_MAX - 1)), 'created')
   assert.equal(outcome(some(TOKENS_PER_USER_MAX)), 'POLICY_VIOLATION')
   assert.equal(outcome(some(TOKENS_PER_USER_MAX, 'User:bob')), 'created')
-  assert.equal(outcome(some(TOKENS_MAX, 'User:bob')), 'POLICY_VIOLATION')
+  const ofOthers = some(TOKENS_MAX - OWN_TOKENS_MIN, 'User:bob')
+  assert.equal(outcome([...ofOthers.slice(1), ...some(OWN_TOKENS_MIN)]), 'created')
+  assert.equal(outcome([...ofOthers, ...some(OWN_TOKENS_MIN)]), 'POLICY_VIOLATION')
+  assert.equal(outcome([...ofOthers, ...some(1, 'User:eve'), ...some(OWN_TOKENS_MIN - 1)]), 'created')
   const left = NAMES_LENGTH_MAX - 2 * ANN.length
   assert.equal(outcome([], ['a'.repeat(left)]), 'created')
   assert.equal(outcome([], ['a'.repeat(left), 'b']), 'INVALID_REQUEST')

@@ -17,6 +17,8 @@ import { type Plan, splitChangeSet } from './plan.ts'
 export const NAMES_LENGTH_MAX = 4_096
 export const TOKENS_PER_USER_MAX = 10_000
 export const TOKENS_MAX = 100_000
+/** A user may always have this many, so that those who fill the cluster's limit do not lock the others out. */
+export const OWN_TOKENS_MIN = 100
 /** The maximum total number of renewers in all tokens that one user has created. */
 export const RENEWERS_PER_USER_MAX = 50_000
 
@@ -37,8 +39,6 @@ export function planCreateToken(
   }
   const tooMany = tooManyOf(image, requester, renewers.length)
   if (tooMany !== null) return new ProtocolError('POLICY_VIOLATION', `${requester} has already created ${tooMany}`)
-  if (image.tokens.size >= TOKENS_MAX)
-    return new ProtocolError('POLICY_VIOLATION', `The cluster already has ${TOKENS_MAX} tokens`)
   const longestMs = config.int('delegation.token.max.lifetime.ms')
   const maxMs = later(nowMs, lifetimeMs > 0 ? Math.min(longestMs, lifetimeMs) : longestMs)
   const expiryMs = Math.min(maxMs, later(nowMs, config.int('delegation.token.expiry.time.ms')))
@@ -66,6 +66,8 @@ function tooManyOf({ tokens }: MetadataImage, requester: string, newRenewers: nu
     renewers += token.renewers.length
   }
   if (count >= TOKENS_PER_USER_MAX) return `${TOKENS_PER_USER_MAX} tokens`
+  if (count >= OWN_TOKENS_MIN && tokens.size >= TOKENS_MAX)
+    return `${count} tokens, and the cluster has reached its limit of ${TOKENS_MAX}`
   return renewers > RENEWERS_PER_USER_MAX ? `tokens with ${RENEWERS_PER_USER_MAX} renewers` : null
 }
 

@@ -165,3 +165,13 @@ test('the leaders of a broker share one limit, which counts only producers that 
   for (let id = 0; id < 10; id++) take(id)
   assert.deepEqual([first.isValid(oldest), table.limit.used], [false, 10])
 })
+
+test('a producer that retries after a failed verification keeps its guard while older ones are evicted', () => {
+  const guards = new GuardTable(3).forNewLeader()
+  const take = (producerId: number) => guards.take({ ...PRODUCER, producerId, epoch: 5 })
+  const taken = [0, 1, 2, 0, 3].map(take)
+  assert.deepEqual(
+    taken.map((guard) => guards.isValid(guard)),
+    [true, false, true, true, true],
+  )
+})

@@ -26,10 +26,10 @@ export interface TransactionGuard {
 export type TransactionError = 'INVALID_PRODUCER_EPOCH' | 'INVALID_TXN_STATE' | 'OUT_OF_ORDER_SEQUENCE_NUMBER'
 
 /**
- * The maximum number of producer ids with guards, in all partitions of a broker. A producer whose guard was evicted aborts its transaction
- * and begins another.
+ * The limit on the producer ids with guards in all partitions, unless the broker derives one from its memory. A producer whose guard was
+ * evicted aborts its transaction and begins another.
  */
-const GUARDED_PRODUCERS_MAX = 100_000
+const GUARDED_PRODUCERS_DEFAULT = 100_000
 /** The maximum number of guards per producer id: one for the current epoch, and one for the previous, fenced epoch. */
 const GUARDS_OF_PRODUCER_MAX = 2
 
@@ -43,7 +43,7 @@ export class GuardTable {
   readonly #producersMax: number
   #leaderCount = 0
 
-  constructor(producersMax = GUARDED_PRODUCERS_MAX) {
+  constructor(producersMax = GUARDED_PRODUCERS_DEFAULT) {
     this.#guards = new BoundedMap(producersMax)
     this.#producersMax = producersMax
   }
@@ -76,6 +76,8 @@ export class TransactionGuards {
     const guards = this.#guards.get(key) ?? []
     const known = guards.find(({ epoch }) => epoch === requested.epoch)
     if (known?.raisesEpoch === requested.raisesEpoch) {
+      // A guard that is used again is evicted last.
+      this.#guards.set(key, guards)
       // Update the existing guard in place with the lower sequence number, so that the batches that hold this guard stay valid.
       return Object.assign(known, { lowestSequence: Math.min(known.lowestSequence, requested.lowestSequence) })
     }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ClassicFixture, errorOf, GROUP_ID } from '../testing/classic-fixture.ts'
 import { START_MS, testCaller } from '../testing/transcript.ts'
-import { PENDING_IDS_MAX } from './join-group.ts'
+import { OWN_PENDING_IDS_MIN, PENDING_IDS_MAX } from './join-group.ts'
 
 test('rejects a join with a member id if the group does not exist', () => {
   const fixture = new ClassicFixture()
@@ -153,10 +153,11 @@ test('the number of pending member ids is bounded', () => {
   assert.equal(fixture.heartbeat(leader!, 1), 'NONE')
 })
 
-test('while all groups together have too many pending member ids, a group gets one at a time', () => {
+test('while all groups together have too many pending member ids, only a group with many of them waits', () => {
   const fixture = new ClassicFixture()
   const { memberId } = fixture.join().reply
   Object.assign(fixture.group.environment, { allPendingIds: { isReached: true } })
+  for (let count = 1; count < OWN_PENDING_IDS_MIN; count++) assert.equal(errorOf(fixture.join()), 'MEMBER_ID_REQUIRED')
   assert.equal(errorOf(fixture.join()), 'COORDINATOR_LOAD_IN_PROGRESS')
   fixture.join({ memberId })
   assert.equal(errorOf(fixture.join()), 'MEMBER_ID_REQUIRED')

@@ -24,8 +24,10 @@ const NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
 
 /** The maximum number of member ids that were issued but not used yet. Only clients that never rejoin can reach this limit. */
 export const PENDING_IDS_MAX = 10_000
-/** The same for all groups of a broker. Beyond it, each group gets one id at a time. */
+/** The same for all groups of a broker. */
 export const ALL_PENDING_IDS_MAX = 100_000
+/** A group may always have this many, so that its members can start together while other groups leak ids. */
+export const OWN_PENDING_IDS_MIN = 1_000
 
 export function joinGroup(group: ClassicGroupState, call: JoinCall, nowMs: number): Step {
   return buildStep(group, nowMs, (context) => join(context, call))
@@ -97,7 +99,7 @@ function joinNewMember(context: ClassicContext, call: JoinCall): void {
   }
   if (caller.apiVersion < JOIN_VERSION_THAT_REQUIRES_MEMBER_ID) return addMember(context, call, memberId)
   if (group.members.pending.size >= PENDING_IDS_MAX) return rejectJoin(context, call, 'GROUP_MAX_SIZE_REACHED')
-  if (group.members.pending.size > 0 && group.environment.allPendingIds?.isReached === true)
+  if (group.members.pending.size >= OWN_PENDING_IDS_MIN && group.environment.allPendingIds?.isReached === true)
     return rejectJoin(context, call, 'COORDINATOR_LOAD_IN_PROGRESS')
   group.members.expect(memberId)
   context.step.start(unusedIdTimer(group, memberId, sessionTimeoutMs))
