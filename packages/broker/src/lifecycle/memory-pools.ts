@@ -2,6 +2,8 @@
  * Computes the size of each memory pool that clients can fill (ARCHITECTURE.md, decision 11). The defaults assume a memory limit of at
  * least a gigabyte. With a lower limit, each of the four pools gets an eighth of the limit, and the remaining half is left for the idle
  * process, V8's heap and allocator overhead. Explicit settings take precedence.
+ *
+ * Limits at which the broker closes a connection or forgets a producer grow with the memory, so that they apply only when it is short.
  */
 import type { BrokerConfig } from '@ottla/config'
 import type { IdleProducerLimits } from '@ottla/storage'
