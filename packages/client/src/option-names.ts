@@ -110,7 +110,6 @@ const GROUP = {
   onAssigned: true,
   onRevoked: true,
   onLost: true,
-  keepsLostResults: true,
 }
 
 const FOR_EACH = {
@@ -173,7 +172,6 @@ export const INTERNAL: readonly string[] = [
   'onTopicMissing',
   'onLogStart',
   'isSingleAttempt',
-  'keepsLostResults',
 ]
 
 /** Options that are newer than this check. A name that resembles one of them was accepted before, and must not become an error. */

@@ -297,10 +297,10 @@ async function frozenAfterFour(
 }
 
 for (const protocol of PROTOCOLS) {
-  test(`a member that gets its lost partition back does not repeat the records since its last commit (${protocol})`, () =>
+  test(`a member that gets its lost partition back starts at the group's offset (${protocol})`, () =>
     runApplication(async (application) => {
       const outcome = await frozenAfterFour(application, { options: { protocol } })
-      assert.deepEqual(outcome, { handled: '0 1 2 3 4', committed: 5 })
+      assert.deepEqual(outcome, { handled: '0 1 2 3 0 1 2 3 4', committed: 5 })
     }))
 
   test(`an offset that was set during a stall takes precedence over the member's progress (${protocol})`, () =>

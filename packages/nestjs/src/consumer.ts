@@ -189,7 +189,6 @@ export class KafkajsConsumer {
       onAssigned: () => this.#onJoined(group),
       onRevoked: onGoing,
       onLost: onGoing,
-      keepsLostResults: true,
     }
     const consumer = await kafka.consumer(joining, { signal })
     this.#consumer = consumer

@@ -51,10 +51,11 @@ test('a handler that calls heartbeat between its blocks may take longer than the
     assert.deepEqual(outcome, { handled: ['0', '1', '2'], joinCount: 1, committed: 3 })
   }))
 
-test('a process that is frozen beyond its session rejoins, and repeats no message', () =>
+test('a process that is frozen beyond its session rejoins, and repeats the uncommitted messages', () =>
   runApplication(async (application) => {
+    let freezeCount = 0
     const outcome = await consumed(application, async ({ message }, process) => {
-      if (message.offset === '2') process.soon(() => process.stall(130_000))
+      if (message.offset === '2' && ++freezeCount === 1) process.soon(() => process.stall(130_000))
     })
-    assert.deepEqual(outcome, { handled: ['0', '1', '2'], joinCount: 2, committed: 3 })
+    assert.deepEqual(outcome, { handled: ['0', '1', '2', '0', '1', '2'], joinCount: 2, committed: 3 })
   }))

@@ -2,5 +2,10 @@
 import type { DecidingFile } from '../deciding-files.ts'
 
 export const DECIDING_FILES: readonly DecidingFile[] = [
-  { path: 'packages/client/src/consumer/group/lost-progress.ts', decides: ['acknowledged'], functions: ['mayResume'] },
+  {
+    path: 'packages/client/src/consumer/group/delivery.ts',
+    decides: ['acknowledged'],
+    functions: ['accepts'],
+    tests: ['../*.test.ts', './*.test.ts'],
+  },
 ]

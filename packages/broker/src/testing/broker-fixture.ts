@@ -12,6 +12,7 @@ import type { FakeKerberos } from '@ottla/base/testing/fake-kerberos.ts'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import type { Clock, Timers } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import { type MemoryContent, MemoryStore, memoryContent, StoreView } from '@ottla/metadata/memory'
 import { type ErrorName, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
@@ -55,6 +56,8 @@ export interface BrokerFixtureOptions {
   /** The broker's disk, on which the test may call `holdSyncs` and inject faults. */
   readonly disk?: MemoryDisk
   readonly time?: FakeTime
+  /** The broker's own view of `time`, for a test that stalls the broker. */
+  readonly process?: Clock & Timers
   readonly content?: MemoryContent
   /** The metadata store that the brokers of one cluster share. It replaces `content`. */
   readonly store?: MemoryStore
@@ -118,8 +121,8 @@ export class BrokerFixture implements AsyncDisposable {
     const { time, disk, logger, network, content, objects } = fixture
     const { fileSender, certificateFiles, kerberos } = options
     const ports = {
-      clock: time,
-      timers: time,
+      clock: options.process ?? time,
+      timers: options.process ?? time,
       random: seededRandom(options.seed ?? 2),
       logger,
       disk,

@@ -61,13 +61,18 @@ export class FetchBuffer {
    * Dequeues further batches of the same partition, up to a total (including `batch`) of `recordsMax` records and `bytesMax` bytes.
    * Batches are not joined if offsets go backwards: in that case the log was truncated and rewritten.
    */
-  takeMore(batch: FetchedBatch, recordsMax: number, { bytesMax = JOINED_BYTES_MAX } = {}): FetchedBatch[] {
+  takeMore(
+    batch: FetchedBatch,
+    recordsMax: number,
+    { bytesMax = JOINED_BYTES_MAX, isWithinTurn = false } = {},
+  ): FetchedBatch[] {
     const more: FetchedBatch[] = []
     const queue = this.#queueOf(batch)
     let leftRecords = recordsMax
     let leftBytes = bytesMax - batch.sizeBytes
     let { nextOffset } = batch
     for (let one = queue?.first; one !== undefined; one = queue?.first) {
+      if (isWithinTurn && queue!.turnLeft <= 0) break
       leftRecords -= one.recordCount
       leftBytes -= one.sizeBytes
       if (leftRecords < 0 || leftBytes < 0 || one.topicId !== batch.topicId || one.fromOffset < nextOffset) break

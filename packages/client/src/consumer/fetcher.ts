@@ -168,7 +168,7 @@ export class Fetcher {
   }
 
   /** Merges the batch with already fetched batches of the same partition, up to `recordsMax` records in total. Does not wait. */
-  join(batch: FetchedBatch, recordsMax: number, limits?: { bytesMax: number }): FetchedBatch {
+  join(batch: FetchedBatch, recordsMax: number, limits?: { bytesMax?: number; isWithinTurn?: boolean }): FetchedBatch {
     const more = this.#buffer.takeMore(batch, recordsMax - batch.recordCount, limits)
     if (more.length === 0) return batch
     this.#fetch()

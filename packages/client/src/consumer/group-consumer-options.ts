@@ -54,12 +54,10 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
   readonly onRevoked?: (partitions: readonly GroupPartition[]) => void | Promise<void>
   /**
    * Called instead of `onRevoked` when other members may already own these partitions, or may receive records that the application is still
-   * processing. This happens when the session or `processingTimeoutMs` expires. With this callback, all records since the last commit are
-   * then redelivered, even if the member gets the partitions back.
+   * processing. This happens when the session or `processingTimeoutMs` expires. All records since the last commit are then redelivered,
+   * even if the member gets the partitions back.
    */
   readonly onLost?: (partitions: readonly GroupPartition[]) => void | Promise<void>
-  /** Whether `onLost` only reports the loss, so that processed records need not be redelivered. @internal */
-  readonly keepsLostResults?: boolean
 }
 
 /** An offset, a named position, or a timestamp. A timestamp selects the first record at or after it, or the end if there is none. */

@@ -2,7 +2,8 @@
  * The group consumer's public API: the calls and loops that deliver records, and commits. The member itself is in group/group-member.ts,
  * and the records in progress in group/deliveries.ts. fetcher.ts fetches the records.
  *
- * A batch or record is processed when its handler has returned, when a loop requests the next one, or when it is committed.
+ * A batch or record is processed when its handler has returned, when a loop requests the next one, or when it is committed. Only a
+ * commit counts once the session's lease has run out: see `accepts` in group/delivery.ts.
  */
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
 
@@ -14,6 +15,7 @@ import { createMissing } from '../missing-topics.ts'
 import { checkOptions } from '../option-names.ts'
 import { checkGroupTimeouts } from '../option-values.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
+import type { Merging } from './group/deliveries.ts'
 import type { Delivery } from './group/delivery.ts'
 import {
   GroupMember,
@@ -46,6 +48,8 @@ import { RecordIterator } from './record-iterator.ts'
 const BATCH_RECORDS_MAX = 500
 /** The target processing time of a batch, as a fraction of `processingTimeoutMs`. */
 const BATCH_TIME_SHARE = 0.01
+/** `forEach` merges small batches while their records take no longer than this, in ms, because a delivery costs more than a quick record. */
+const QUICK_RECORDS_MS = 20
 const SESSION_ADVICE =
   "with the consumer protocol, the group's consumer.session.timeout.ms applies. To use the option, set protocol: 'classic'"
 
@@ -104,26 +108,31 @@ export class GroupConsumer {
     this.#client = joining.client
     this.#joining = joining
     const { processingTimeoutMs = PROCESSING_TIMEOUT_MS } = joining.options
-    this.#batchSize = new BatchSize({ processingTimeoutMs })
+    this.#batchSize = new BatchSize({ quickMs: processingTimeoutMs * BATCH_TIME_SHARE })
     this.#member = new GroupMember(joining)
   }
 
   /** The currently assigned partitions, each with its first unprocessed offset. */
   get assignment(): readonly (GroupPartition & { readonly offset: number | null })[] {
-    return this.#member.partitions.all.map(({ topic, partition, progress }) => ({
-      topic,
-      partition,
-      offset: progress.doneOffset,
+    return this.#member.partitions.all.map((owned) => ({
+      topic: owned.topic,
+      partition: owned.partition,
+      offset: owned.nextOffset(),
     }))
   }
 
   /**
    * Whether the member's session is known to be alive. It is false before the member has joined, and from one session timeout after its
    * last successful heartbeat until the next one. Other members may then own its partitions, so no record is delivered. A long loop body
-   * can check this; a handler has `context.signal`.
+   * can check this; a handler has `context.signal`. A record or batch that is in progress while this is false does not count as processed,
+   * unless the application commits it, so the application may leave it unfinished.
    */
   get isAssignmentCurrent(): boolean {
-    return this.#member.session.isHeld
+    const { session, deliveries } = this.#member
+    if (session.isHeld) return true
+    // The application acts on this answer, even if a response that renews the lease is already waiting to be read.
+    deliveries.expire()
+    return false
   }
 
   /** Sends a heartbeat if one is due, and waits for its response. For a handler that blocks the event loop several times. @internal */
@@ -177,13 +186,22 @@ export class GroupConsumer {
   ): Promise<void> {
     const keys = keysOf(options)
     const traced = this.#client.tracing?.handler(this.#joining.options.group, handler) ?? handler
+    if (keys !== null)
+      return await this.#process(options, {
+        // Batches are merged, because the slowest record of a batch blocks the next batch.
+        merging: () => ({ recordsMax: Math.max(KEYED_BATCH_RECORDS, keys) }),
+        process: (delivery, handlers) =>
+          new KeyedHandling(delivery, { handlers, handler: traced, recordsMax: keys }).run(),
+      })
+    const size = new BatchSize({ quickMs: QUICK_RECORDS_MS })
     await this.#process(options, {
-      // With concurrency by key, batches are merged, because the slowest record of a batch blocks the next batch.
-      recordsMax: () => (keys === null ? 0 : Math.max(KEYED_BATCH_RECORDS, keys)),
-      process: (delivery, handlers) =>
-        keys === null
-          ? handlers.records(delivery, traced)
-          : new KeyedHandling(delivery, { handlers, handler: traced, recordsMax: keys }).run(),
+      merging: () => ({ recordsMax: size.recordsMax, isWithinTurn: true }),
+      process: async (delivery, handlers) => {
+        const { session } = this.#member
+        const beganMs = session.checkedMs
+        await handlers.records(delivery, traced)
+        size.learn(delivery.batch.recordCount, session.checkedMs - beganMs)
+      },
     })
   }
 
@@ -199,7 +217,7 @@ export class GroupConsumer {
       throw new RangeError('Per-key concurrency is not supported for batches: use forEach with concurrency { keys }')
     const traced = this.#client.tracing?.batchHandler(this.#joining.options.group, handler) ?? handler
     await this.#process(options, {
-      recordsMax: () => this.#batchSize.recordsMax,
+      merging: () => ({ recordsMax: this.#batchSize.recordsMax }),
       process: async (delivery, handlers) => {
         const beganMs = this.#nowMs
         const hasSucceeded = await handlers.batch(delivery, traced)
@@ -381,7 +399,7 @@ export class GroupConsumer {
   /** Processes batches of up to `concurrency` partitions at the same time. */
   async #process(
     options: ForEachOptions,
-    how: { recordsMax: () => number; process: (delivery: Delivery, handlers: Handlers) => Promise<void> },
+    how: { merging: () => Merging; process: (delivery: Delivery, handlers: Handlers) => Promise<void> },
   ): Promise<void> {
     checkOptions('forEach', options)
     warnOfOptions(this.#client, 'forEach', options)
@@ -405,7 +423,7 @@ export class GroupConsumer {
     const workers = new Workers({
       deliveries,
       concurrency,
-      take: async (stop) => await member.take({ recordsMax: how.recordsMax(), signal: stop }),
+      take: async (stop) => await member.take({ ...how.merging(), signal: stop }),
       isReady: () => fetcher.isReady,
       process: async (delivery) => {
         const turn = concurrency > 1 ? member.share.nextInLine() : member.share.next()
@@ -440,8 +458,7 @@ export class GroupConsumer {
       delivery.progress.markYielded(delivery.lease, batch.nextOffset)
       const beganMs = this.#nowMs
       yield batch
-      delivery.confirm()
-      delivery.finish()
+      delivery.confirmBatch()
       this.#batchSize.learn(batch.recordCount, this.#nowMs - beganMs)
     }
   }
@@ -497,8 +514,8 @@ class BatchSize {
   readonly #quickMs: number
   #recordsMax = 1
 
-  constructor(options: { processingTimeoutMs: number }) {
-    this.#quickMs = options.processingTimeoutMs * BATCH_TIME_SHARE
+  constructor({ quickMs }: { quickMs: number }) {
+    this.#quickMs = quickMs
   }
 
   /** The maximum number of records in a merged batch. Larger batches are not merged with others. */

@@ -1,6 +1,8 @@
 /** Runs the processes of an application with job queues against one broker, in simulated time. */
 import { seededRandom } from '@ottla/base'
+import { MemoryNetwork } from '@ottla/base/network'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { StallingProcess } from '@ottla/base/testing/stalling-process.ts'
 import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
 import { AssignedConsumer } from '../consumer/assigned-consumer.ts'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
@@ -25,13 +27,23 @@ export interface Application {
   readonly failures: string[]
   /** Starts a process. */
   open(options?: Partial<KafkaOptions>): Kafka
+  /** Stops the broker for this long, as SIGSTOP does. Resolves when it continues. */
+  stallBroker(forMs: number): Promise<void>
   /** Returns the committed records of a topic's first partition. */
   records(topic: string): Promise<ConsumerRecord[]>
 }
 
 export async function runApplication<Result>(scenario: (application: Application) => Promise<Result>): Promise<Result> {
   const time = new FakeTime({ wallMs: START_MS, isAlone: true })
-  await using broker = await BrokerFixture.start({ settings: SETTINGS, time })
+  const network = new MemoryNetwork({ timers: time })
+  const process = new StallingProcess(time, network.join('broker'))
+  await using broker = await BrokerFixture.start({ settings: SETTINGS, time, network, process })
+  const stallBroker = async (forMs: number): Promise<void> => {
+    network.cut('broker')
+    process.stall(forMs)
+    await process.sleep(0)
+    network.heal('broker')
+  }
   const [failures, opened] = [[] as string[], [] as Kafka[]]
   const open = (options: Partial<KafkaOptions> = {}): Kafka => {
     const network = broker.network.join(`process-${opened.length}`)
@@ -51,7 +63,7 @@ export async function runApplication<Result>(scenario: (application: Application
     await using reader = await AssignedConsumer.open(await kafka.client(), { assignments, isolation: 'read_committed' })
     return await Array.fromAsync(reader.records())
   }
-  const run = scenario({ time, network: broker.network, failures, open, records }).finally(() =>
+  const run = scenario({ time, network, failures, open, stallBroker, records }).finally(() =>
     Promise.all(opened.map((one) => one.close())),
   )
   return await time.until(run, { withinMs: SCENARIO_MS_MAX })

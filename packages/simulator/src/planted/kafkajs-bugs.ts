@@ -15,6 +15,7 @@ export const KAFKAJS_BUGS: readonly PlantedBug[] = [
         from: 'return this.#options.isAssignmentCurrent()',
         to: 'return true',
       },
+      { file: `${ADAPTER}/consumer/handlers.ts`, from: ' || !lease.admitsRecord()', to: '' },
     ],
   },
   {

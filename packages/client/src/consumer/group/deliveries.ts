@@ -37,9 +37,14 @@ export interface Reader {
 
 const NO_READER: Reader = { concurrency: 1, callsHandlers: false, isKeyed: false }
 
-export interface TakeOptions {
+export interface Merging {
   /** Small batches of a partition are merged up to this many records. 0 disables merging. */
   readonly recordsMax: number
+  /** Whether to merge only the batches of the partition's current turn, which leaves the order of the records as it is. */
+  readonly isWithinTurn?: boolean
+}
+
+export interface TakeOptions extends Merging {
   readonly signal: AbortSignal
 }
 
@@ -132,7 +137,9 @@ export class Deliveries {
 
   /** Records that `leave` was called from the current handler or loop body, if there is one. */
   callerLeaves(): void {
-    this.callers.value?.received?.confirm()
+    const received = this.callers.value?.received
+    received?.checkSession()
+    received?.confirm()
     this.ofCaller?.leaves()
     for (const call of this.callsToCommit({ isInCallback: false })) this.#leavingCalls.add(call)
   }
@@ -151,7 +158,8 @@ export class Deliveries {
    * Waits for the next batch of a partition that the application is not processing, and for a session that is known to be alive. Rejects
    * with the fetcher's errors.
    */
-  async take({ recordsMax, signal }: TakeOptions): Promise<Delivery> {
+  async take(options: TakeOptions): Promise<Delivery> {
+    const { signal } = options
     for (;;) {
       signal.throwIfAborted()
       if (!this.#session.isHeld && this.#partitions.areAssigned) {
@@ -161,7 +169,7 @@ export class Deliveries {
       const batch = this.#fetcher.poll()
       if (batch === undefined) await this.#fetcher.changed({ signal })
       else {
-        const delivery = this.#begin(batch, recordsMax)
+        const delivery = this.#begin(batch, options)
         if (delivery !== null) return delivery
       }
     }
@@ -173,7 +181,10 @@ export class Deliveries {
     delivery.hasEnded = true
     this.#current.delete(delivery)
     if (delivery.hasFailed && !isExhausted && delivery.pauseMs === 0) this.#failed = owned
-    if (!isExhausted && !this.#reader.callsHandlers) this.#left = owned
+    if (!isExhausted && !this.#reader.callsHandlers) {
+      delivery.exitLoop()
+      this.#left = owned
+    }
     // Keep tracking the lost partition, because the application may still hold uncommitted results for a record that will be redelivered.
     if (owned.progress.isLost && delivery.lease.isProcessedLate) this.#partitions.handedOver ??= owned
     const retryOrDeadLetter = owned.progress.end(delivery.lease, { isExhausted })
@@ -186,7 +197,7 @@ export class Deliveries {
   }
 
   /** Starts delivering a batch. Returns null if none of its records can be delivered now. */
-  #begin(batch: FetchedBatch, recordsMax: number): Delivery | null {
+  #begin(batch: FetchedBatch, { recordsMax, isWithinTurn = false }: Merging): Delivery | null {
     const owned = this.#partitions.get(batch)
     assert(owned?.position === batch.position, 'The fetcher must return batches only for owned partitions')
     const wait = this.#waitBefore(owned)
@@ -197,14 +208,18 @@ export class Deliveries {
     }
     // A retried batch is not merged with further batches, so that its attempts can be counted.
     const isAlone = recordsMax === 0 || owned.progress.hasRest
-    const due = isAlone ? batch : this.#fetcher.join(batch, recordsMax)
-    const delivery = Delivery.begin(owned, { batch: due, session: this.#session })
+    const due = isAlone ? batch : this.#fetcher.join(batch, recordsMax, { isWithinTurn })
+    const delivery = Delivery.begin(owned, { batch: due, session: this.#session, onLateWork: this.#onLateWork })
     if (delivery === null) this.#fetcher.release(batch)
     else {
       this.#left = null
       this.#current.add(delivery)
     }
     return delivery
+  }
+
+  readonly #onLateWork = (owned: OwnedPartition): void => {
+    this.#partitions.withLateWork = owned
   }
 
   /** Returns what the partition's next delivery must wait for, or null. */

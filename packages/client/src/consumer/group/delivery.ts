@@ -1,4 +1,7 @@
-/** Delivers the records of one leased batch to the application. partition-progress.ts tracks which records are processed. */
+/**
+ * Delivers the records of one leased batch to the application, and decides whether the work on them counts as processed: see `accepts`.
+ * partition-progress.ts tracks which records are processed.
+ */
 import { Notifier } from '@ottla/base'
 import type { ConsumerRecord, FetchedBatch, SingleRecords } from '../fetched-batch.ts'
 import type { OwnedPartition } from './owned-partition.ts'
@@ -9,6 +12,8 @@ import type { SessionLease } from './session-lease.ts'
 interface Parts {
   readonly batch: FetchedBatch
   readonly session: SessionLease
+  /** Called when work has ended too late to count as processed. */
+  readonly onLateWork: (owned: OwnedPartition) => void
 }
 
 export class Delivery extends Work {
@@ -19,10 +24,12 @@ export class Delivery extends Work {
   /** The value of `PartitionProgress.generation` when the delivery began. */
   readonly generation: number
   readonly #session: SessionLease
+  readonly #onLateWork: Parts['onLateWork']
   #records: SingleRecords | null = null
   /** Whether the application may hold views of the batch's buffer. */
   #isShown = false
   #isExhausted = false
+  #wasExpired = false
   #abortReason: Error | null = null
   /** The abort controllers of the running handler calls that have accessed their signal. */
   #controllers: Set<AbortController> | null = null
@@ -37,18 +44,19 @@ export class Delivery extends Work {
   pauseMs = 0
 
   /** Creates a delivery for the batch. Returns null if the batch has no records to deliver. */
-  static begin(owned: OwnedPartition, { batch, session }: Parts): Delivery | null {
+  static begin(owned: OwnedPartition, { batch, session, onLateWork }: Parts): Delivery | null {
     const lease = batch.topicId === owned.position?.topicId ? owned.progress.begin(batch) : null
     if (lease === null) return null
     const due = lease.fromOffset === batch.fromOffset ? batch : batch.startingAt(lease.fromOffset)
-    const delivery = new Delivery(owned, { lease, batch: due, session })
+    const delivery = new Delivery(owned, { lease, batch: due, session, onLateWork })
     owned.hold(delivery)
     return delivery
   }
 
-  private constructor(owned: OwnedPartition, { lease, batch, session }: Parts & { lease: Lease }) {
+  private constructor(owned: OwnedPartition, { lease, batch, session, onLateWork }: Parts & { lease: Lease }) {
     super()
     this.#session = session
+    this.#onLateWork = onLateWork
     this.owned = owned
     this.progress = owned.progress
     this.generation = this.progress.generation
@@ -58,8 +66,16 @@ export class Delivery extends Work {
 
   /** Whether a handler may start on another record. Once false, it stays false. */
   get isOpen(): boolean {
-    if (!this.#session.admitsRecord()) this.expire()
+    if (!this.#session.admitsRecord()) {
+      this.progress.interrupt()
+      if (this.#session.hasRunOut) this.expire()
+    }
     return this.lease.state === 'open'
+  }
+
+  /** Whether the session's lease has run out during the delivery, by the latest reading of the clock. A renewal does not undo that. */
+  get hasExpired(): boolean {
+    return this.#wasExpired || this.#session.hasRunOut
   }
 
   /** Whether every record of the batch has been read. */
@@ -113,9 +129,40 @@ export class Delivery extends Work {
     return record
   }
 
-  /** Marks the records yielded to the `for await` loop as processed. Called when the loop body has ended. */
+  /** Reads the clock for `hasExpired`. Between two records, the reader's turn does that instead. */
+  checkSession(): void {
+    this.#session.check()
+  }
+
+  /**
+   * Decides whether the work that has just ended counts as processed, up to this offset. It does not if the session's lease has run out
+   * meanwhile, because the application may then have left its work to the next owner, and returning looks the same as finishing. An
+   * explicit commit is the application's own decision.
+   */
+  accepts(nextOffset: number): boolean {
+    // A void lease moves no offset, and the loss of a partition is reported separately.
+    if (!this.hasExpired || this.lease.state === 'void' || this.progress.isDeclared(nextOffset)) return true
+    this.expire()
+    this.#onLateWork(this.owned)
+    return false
+  }
+
+  /** Marks the records yielded to the `for await` loop as processed, if `accepts` allows it. Called when the loop body has ended. */
   confirm(): void {
-    if (this.lease.state !== 'void') this.progress.confirmYielded()
+    if (this.#keepsYielded()) this.progress.confirmYielded()
+  }
+
+  /** Like `confirm`, for the whole batch. */
+  confirmBatch(): void {
+    this.checkSession()
+    this.confirm()
+    if (this.progress.isDeclared(this.batch.nextOffset) || this.lease.state === 'void') this.finish()
+  }
+
+  /** Called when a loop exits early. Its last records stay yielded, so that a commit or the next read includes them. */
+  exitLoop(): void {
+    this.checkSession()
+    this.#keepsYielded()
   }
 
   /** Marks the previous record yielded to a `for await` loop as processed, and returns the next record. */
@@ -140,6 +187,7 @@ export class Delivery extends Work {
   }
 
   expire(): void {
+    this.#wasExpired = true
     this.abort("the member's session may have expired")
   }
 
@@ -164,5 +212,14 @@ export class Delivery extends Work {
 
   unwatch(controller: AbortController): void {
     this.#controllers?.delete(controller)
+  }
+
+  /** Discards the yielded records if their work does not count. Returns whether the delivery still has some. */
+  #keepsYielded(): boolean {
+    const offset = this.progress.yieldedOffset
+    if (offset === null || this.lease.state === 'void') return false
+    if (this.accepts(offset)) return true
+    this.progress.discardYielded()
+    return false
   }
 }

@@ -43,7 +43,7 @@ test('a slow join is reported for a new member, but not in a later rebalance', a
 })
 
 for (const [between, count, outcome] of [
-  [[0], END, 'keeps its progress in a lost partition that it gets back at once'],
+  [[0], 2 * END, 'forgets its progress in a lost partition that it gets back at once'],
   [[1], 2 * END, 'forgets its progress in a lost partition that another member had in between'],
 ] as const) {
   test(`a member ${outcome}`, async () => {

@@ -317,11 +317,8 @@ export class GroupMember implements CallHost {
     this.#emit('lost', lost)
     this.#commits.lose()
     this.partitions.stop(lost)
-    // An application with `onLost` may discard its results, and rely on the redelivery. So does a test that removes the member from its group.
-    const { autoCommit, onLost, keepsLostResults = onLost === undefined } = this.#options
-    if (autoCommit !== false && keepsLostResults && this.session.hasRunOut) this.partitions.keepProgress(lost)
     this.partitions.lose(lost)
-    await this.#callbacks.call(onLost, () => lost)
+    await this.#callbacks.call(this.#options.onLost, () => lost)
   }
 
   async #commitRegularly(everyMs: number): Promise<void> {

@@ -16,7 +16,7 @@ export interface HandlerContext {
   /**
    * Aborts when the call should end early: the partition is revoked or lost, the member's session may have expired, the application has
    * called `seek`, or `forEach` stops. If the handler then throws, its record stays unprocessed, and the attempt is not counted. If the
-   * handler returns, the record is treated as processed.
+   * handler returns, the record is treated as processed, unless the session may have expired during the call.
    */
   readonly signal: AbortSignal
   /**
@@ -47,6 +47,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
   readonly #nextOffset: number
   #isRunning = true
   #isProcessed = false
+  #isLate = false
   #isLeaving = false
   #controller: AbortController | null = null
 
@@ -91,6 +92,11 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     return this.#isProcessed
   }
 
+  /** Whether the handler has returned too late for its work to count as processed. */
+  get isLate(): boolean {
+    return this.#isLate
+  }
+
   /** Whether the handler has accessed its signal, and the signal has aborted. */
   get wasAborted(): boolean {
     return this.#controller !== null && this.#delivery.isAborted
@@ -104,7 +110,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
   }
 
   async commitInTransaction(sending: SendOffsets): Promise<PendingCommit> {
-    if (!this.#isRunning && !this.#isProcessed)
+    if (!this.#isRunning && !this.#isProcessed && !this.#isLate)
       throw new UsageError(
         'Cannot send offsets to a transaction after the handler has failed: await the transaction in the handler',
       )
@@ -118,6 +124,12 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     const { progress, lease } = this.#delivery
     if (this.#settings.isKeyed) progress.processed(lease, this.#nextOffset - 1)
     else progress.processedBelow(lease, this.#nextOffset)
+  }
+
+  /** Called when the handler has returned, directly after a reading of the clock. */
+  returned(): void {
+    if (this.#isProcessed || this.#delivery.accepts(this.#nextOffset)) this.markProcessed()
+    else this.#isLate = true
   }
 
   /** Records that the handler has called `leave`. Idempotent. */

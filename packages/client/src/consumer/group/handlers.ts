@@ -22,7 +22,7 @@ export interface HandlersOptions extends CallSettings {
   readonly timers: Timers
   /** Whether the consumer commits automatically. */
   readonly isAutoCommitted: boolean
-  /** Called before each record. Returns a promise if the reader must yield to the event loop. */
+  /** Called between records, and reads the clock. Returns a promise if the reader must yield to the event loop. */
   readonly turn: () => Promise<void> | null
 }
 
@@ -36,16 +36,17 @@ export class Handlers {
     this.options = options
   }
 
-  /** Calls the handler for each record. Rejects if an error is fatal to `forEach`. */
+  /** Calls the handler for each record, directly after the reader's turn. Rejects if an error is fatal to `forEach`. */
   async records(delivery: Delivery, handler: Handler<ConsumerRecord>): Promise<void> {
     const { retries, turn } = this.options
     let caller: Caller | null = null
     let lastScope: object | null = null
+    let next: Promise<void> | null = null
     for (;;) {
-      const next = turn()
       if (next !== null) await next
       const record = delivery.read()
       if (record === null) return
+      next = null
       if (delivery.progress.isProcessedAhead(record.offset)) continue
       const call = this.newCall(delivery, record.offset)
       const scope = this.#sharingScope()
@@ -62,10 +63,13 @@ export class Handlers {
           await waiting
         }
         call.end()
-        call.markProcessed()
+        // One reading of the clock serves the end of this record and the start of the next.
+        next = turn()
+        call.returned()
       } catch (error) {
         call.end()
         if (await retries.retryOrDeadLetter({ call, error, record })) return
+        next = turn()
       } finally {
         caller.call = null
       }
@@ -82,8 +86,9 @@ export class Handlers {
     try {
       await handler(batch, call)
       call.end()
-      call.markProcessed()
-      delivery.finish()
+      delivery.checkSession()
+      call.returned()
+      if (call.isProcessed) delivery.finish()
       return true
     } catch (error) {
       call.end()

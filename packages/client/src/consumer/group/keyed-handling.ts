@@ -6,6 +6,7 @@
 import { Notifier } from '@ottla/base'
 import type { ConsumerRecord } from '../fetched-batch.ts'
 import type { Delivery } from './delivery.ts'
+import type { HandlerCall } from './handler-call.ts'
 import type { Handler, Handlers } from './handlers.ts'
 import type { FailedCall } from './retries.ts'
 
@@ -25,6 +26,8 @@ export class KeyedHandling {
   readonly #failures: (FailedCall & { readonly record: ConsumerRecord })[] = []
   readonly #failedKeys = new Set<string>()
   readonly #callEnded = new Notifier()
+  /** The calls that have just returned. They share one reading of the clock. */
+  readonly #returned: HandlerCall[] = []
 
   constructor(delivery: Delivery, options: KeyedHandlingOptions) {
     this.#delivery = delivery
@@ -44,7 +47,7 @@ export class KeyedHandling {
   }
 
   async #beginAll(): Promise<void> {
-    const { handlers, recordsMax } = this.#options
+    const { recordsMax } = this.#options
     const { progress, lease } = this.#delivery
     while (this.#failures.length === 0) {
       const record = this.#delivery.read()
@@ -52,8 +55,6 @@ export class KeyedHandling {
       if (!progress.claim(lease, record.offset)) continue
       this.#begin(record)
       if (this.#calls.size >= recordsMax) await this.#callEnded.wait()
-      const next = handlers.options.turn()
-      if (next !== null) await next
     }
   }
 
@@ -82,12 +83,19 @@ export class KeyedHandling {
     const caller = handlers.enter(call)
     try {
       await handler(record, call)
-      call.markProcessed()
+      if (this.#returned.push(call) === 1) void Promise.resolve().then(this.#judgeReturned)
     } catch (error) {
       if (key !== undefined) this.#failedKeys.add(key)
       this.#failures.push({ call, error, record })
     }
     call.end()
     caller.call = null
+  }
+
+  /** Runs before anything that waits for those calls. */
+  readonly #judgeReturned = (): void => {
+    this.#delivery.checkSession()
+    for (const call of this.#returned) call.returned()
+    this.#returned.length = 0
   }
 }

@@ -7,7 +7,6 @@ import { ZERO_UUID } from '@ottla/protocol'
 import type { Fetcher } from '../fetcher.ts'
 import { PartitionPosition } from '../partition-position.ts'
 import type { StoredOffset } from './group-offset.ts'
-import { type LostProgress, mayResume } from './lost-progress.ts'
 import type { GroupPartition } from './membership.ts'
 import type { CommittedOffset, NewOffset } from './offset-requests.ts'
 import { PartitionProgress } from './partition-progress.ts'
@@ -24,8 +23,6 @@ export class OwnedPartition implements GroupPartition {
   position: PartitionPosition | null = null
   /** Identifies the latest `seek` call, so that a superseded call has no effect if its offset lookup finishes late. */
   latestSeek: object | null = null
-  /** Set if the member had lost this partition directly before this assignment. */
-  lostProgress: LostProgress | undefined
   readonly #progress = new PartitionProgress()
   readonly #fetcher: Fetcher
   /** The id of the topic to which the progress refers. */
@@ -63,16 +60,6 @@ export class OwnedPartition implements GroupPartition {
     if (committed === undefined) this.progress.seek(offset)
     else this.progress.startAt(committed)
     return this.position
-  }
-
-  /** Like `start`, at the offset of `lostProgress`, which the next automatic commit stores. Returns null if that offset does not apply. */
-  startAfterLoss(row: CommittedOffset | undefined): PartitionPosition | null {
-    const lost = this.lostProgress
-    if (lost === undefined || row === undefined || !mayResume(lost, row)) return null
-    const position = this.start(lost.offset, { ...row, ...lost })
-    if (row.offset >= 0) this.progress.group.stored(row)
-    else this.progress.group.forget()
-    return position
   }
 
   /** Called when a delivery begins. */
@@ -142,6 +129,12 @@ export class OwnedPartition implements GroupPartition {
     if (this.#isNotified || this.progress.isLost) return false
     this.#isNotified = true
     return true
+  }
+
+  /** The offset of the first unprocessed record, after any transaction markers that the fetcher has passed. Null until it is known. */
+  nextOffset(): number | null {
+    this.#catchUp()
+    return this.progress.doneOffset
   }
 
   /** Returns the offset to commit, or null if there is none. `withHanded` includes the records yielded to a `for await` loop. */

@@ -13,7 +13,6 @@ import type { Fetcher } from '../fetcher.ts'
 import type { SeekTarget } from '../group-consumer-options.ts'
 import type { PartitionPosition } from '../partition-position.ts'
 import type { GroupOffset } from './group-offset.ts'
-import type { LostProgress } from './lost-progress.ts'
 import { type GroupPartition, type MemberIdentity, partitionKey } from './membership.ts'
 import { type CommittedOffset, fetchAllOnce, type NewOffset } from './offset-requests.ts'
 import { OwnedPartition } from './owned-partition.ts'
@@ -60,10 +59,10 @@ export class OwnedPartitions {
   readonly #byKey = new Map<string, OwnedPartition>()
   /** The partitions that the consumer formerly owned, oldest first. */
   #former = new Map<string, FormerPartition>()
-  /** The progress in the partitions that were lost with the session, until the next assignment. */
-  readonly #lostProgress = new Map<string, LostProgress>()
   /** A partition that was reassigned while the application had received but not committed some of its records. */
   handedOver: OwnedPartition | null = null
+  /** A partition in which work has ended after the session's lease had run out. The application may still hold the output of that work. */
+  withLateWork: OwnedPartition | null = null
   /** Whether newly assigned partitions start paused. */
   isPaused = false
   /** Notified when partitions are added, get their positions, or are removed. */
@@ -76,6 +75,7 @@ export class OwnedPartitions {
   /** Carries over state from the previous membership when the consumer rejoins the group after an error. */
   inherit(last: OwnedPartitions): void {
     this.handedOver = last.handedOver
+    this.withLateWork = last.withLateWork
     this.#former = last.#former
     if (last.isPaused) this.pause(null)
   }
@@ -105,9 +105,7 @@ export class OwnedPartitions {
       assert(this.get(owned) === undefined, 'A partition must not be assigned twice')
       this.#byKey.set(partitionKey(owned), owned)
       this.#former.delete(partitionKey(owned))
-      owned.lostProgress = this.#lostProgress.get(partitionKey(owned))
     }
-    this.#lostProgress.clear()
     this.changes.notifyAll()
     return added
   }
@@ -160,15 +158,6 @@ export class OwnedPartitions {
   /** Records that the partitions are being handed over to other members. Call this after the last automatic commit. */
   handOver(going: readonly OwnedPartition[]): void {
     this.handedOver ??= going.find((owned) => owned.progress.hasUncommittedRecords) ?? null
-  }
-
-  /** Remembers the offsets that the next automatic commit would have stored, in case the member gets these partitions back. */
-  keepProgress(lost: readonly OwnedPartition[]): void {
-    for (const one of this.uncommitted(lost)) {
-      const { offset, leaderEpoch = -1, topicId = ZERO_UUID } = one
-      const { committedOffset } = this.get(one)!.progress.group
-      this.#lostProgress.set(partitionKey(one), { offset, leaderEpoch, topicId, committedOffset })
-    }
   }
 
   /** Removes stopped partitions immediately, so that their offsets can no longer be committed. Returns the removed partitions. */
@@ -281,10 +270,6 @@ export class OwnedPartitions {
   async #lookUp(open: readonly OwnedPartition[]): Promise<void> {
     const lookup = new Map((await this.#committed(open)).map((row) => [partitionKey(row), row]))
     const isKnown = (owned: OwnedPartition): boolean => (lookup.get(partitionKey(owned))?.offset ?? -1) >= 0
-    const resumed = open
-      .filter(needsStart)
-      .flatMap((owned) => owned.startAfterLoss(lookup.get(partitionKey(owned))) ?? [])
-    if (resumed.length > 0) this.#options.fetcher.add(resumed)
     this.#start(open.filter(isKnown), lookup, lookup)
     // A seek or a revocation may have happened during the lookup.
     const unknown = open.filter(needsStart)

@@ -58,6 +58,11 @@ export class PartitionProgress {
     return this.#doneOffset
   }
 
+  /** The offset after the records that a `for await` loop has received and not finished, or null if there are none. */
+  get yieldedOffset(): number | null {
+    return this.#yielded?.offset ?? null
+  }
+
   /** A counter that changes whenever earlier offsets become invalid: on a seek, and when the topic is recreated. */
   get generation(): number {
     return this.#generation
@@ -208,6 +213,16 @@ export class PartitionProgress {
     this.#doneOffset = this.#yielded.offset
     this.#leaderEpoch = this.#yielded.leaderEpoch
     this.#yielded = null
+  }
+
+  /** Leaves the records yielded to a `for await` loop unprocessed. */
+  discardYielded(): void {
+    this.#yielded = null
+  }
+
+  /** Whether the application has itself committed the records below this offset, or added them to a transaction that is still open. */
+  isDeclared(offset: number): boolean {
+    return offset <= (this.#doneOffset ?? -1) || this.group.isBelowTransaction(offset - 1)
   }
 
   /** Whether this record of the leased batch was processed out of order under an earlier lease. */

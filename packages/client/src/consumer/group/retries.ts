@@ -75,6 +75,9 @@ export class Retries {
     if (blame === 'fatal' || (attempts === 1 && deadLetters === undefined)) throw error
     // After a seek the record need not be retried. If the partition was lost, the record is redelivered to another member.
     if (delivery.lease.state === 'void') return true
+    // A handler may throw because the session may have expired, which is no fault of the record.
+    delivery.checkSession()
+    if (delivery.hasExpired) return true
     const count = ++this.#countsOf(failed)[blame]
     // A failed transaction may still have been committed, so the group's offset is fetched before the record is redelivered.
     const mayBeProcessed = delivery.progress.group.isInDoubt && deadLetters !== undefined

@@ -139,21 +139,23 @@ test('if other code stalls the process while a reader waits, the next request is
   assert.equal(waitedMs, 1_000)
 })
 
-test('a lease has run out only if its time has passed before it was ended', () => {
-  for (const [elapsedMs, hasRunOut] of [
-    [99, false],
-    [100, true],
+test('a lease has run out unless a heartbeat that was sent in time may still cover the present', () => {
+  for (const [sentMs, nowMs, hasRunOut] of [
+    [0, 99, false],
+    [0, 100, true],
+    [60, 159, false],
+    [60, 160, true],
+    [100, 101, true],
   ] as const) {
     const { time, lease, renew } = leaseOf()
-    assert.equal(lease.hasRunOut, false)
     renew(100)
-    time.stall(elapsedMs)
-    assert.equal(lease.hasRunOut, hasRunOut)
+    time.stall(sentMs)
+    lease.sending()
+    time.stall(nowMs - sentMs)
+    lease.check()
+    assert.equal(lease.hasRunOut, hasRunOut, `${sentMs}, ${nowMs}`)
     lease.end()
-    time.stall(100)
-    assert.equal(lease.hasRunOut, hasRunOut)
-    renew(1_000)
-    assert.equal(lease.hasRunOut, false)
+    assert.equal(lease.hasRunOut, true)
   }
 })
 

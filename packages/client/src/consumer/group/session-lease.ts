@@ -36,12 +36,13 @@ export class SessionLease implements Renewals {
   /** Notified when a heartbeat is sent or confirmed, and when the lease is ended. */
   readonly #changes = new Notifier()
   #endMs = Number.NEGATIVE_INFINITY
-  #hadRunOut = false
   #timer: Timer | null = null
   #checkedMs = 0
   #intervalMs = 0
   /** When the last heartbeat was sent. */
   #sentMs = Number.NEGATIVE_INFINITY
+  /** When the last confirmed heartbeat was sent. */
+  #confirmedMs = Number.NEGATIVE_INFINITY
   /** One interval after the last confirmed heartbeat was sent. Infinity while the member sends none. */
   #dueMs = Number.POSITIVE_INFINITY
   /** The total duration of the stalls that the member has recovered from. */
@@ -60,9 +61,18 @@ export class SessionLease implements Renewals {
     return this.#checkedMs < this.#endMs
   }
 
-  /** Whether the latest lease has run out by the member's own clock, as after a stall, and was not ended before that. */
+  /**
+   * Whether the lease had run out at the latest check. Unlike `admitsRecord`, it allows for a heartbeat that was sent in time, because its
+   * response may be waiting in the socket after a stall. If it is not, the listener is called in the same turn of the event loop.
+   */
   get hasRunOut(): boolean {
-    return this.#endMs === Number.NEGATIVE_INFINITY ? this.#hadRunOut : !this.isHeld
+    if (this.#checkedMs < this.#endMs) return false
+    return this.#sentMs >= this.#endMs || this.#checkedMs >= this.#endMs + (this.#sentMs - this.#confirmedMs)
+  }
+
+  /** The monotonic time at which the lease was last checked. */
+  get checkedMs(): number {
+    return this.#checkedMs
   }
 
   /** How long the membership may sleep, in ms. The interval counts from the request, because a stall may have delayed the response. */
@@ -71,11 +81,16 @@ export class SessionLease implements Renewals {
   }
 
   /**
-   * Like `isHeld`, but reuses the reading of the clock that `isBehind` has received for this record. The timer alone would not do, because
-   * it cannot fire while a handler blocks the event loop.
+   * Like `isHeld`, but reuses the latest reading of the clock, such as the one that `isBehind` has received for this record. The timer
+   * alone would not do, because it cannot fire while a handler blocks the event loop.
    */
   admitsRecord(): boolean {
     return this.#checkedMs < this.#endMs
+  }
+
+  /** Reads the clock for `admitsRecord` and `hasRunOut`. */
+  check(): void {
+    this.#checkedMs = this.#clock.monotonicMs()
   }
 
   isBehind(nowMs: number): boolean {
@@ -112,6 +127,7 @@ export class SessionLease implements Renewals {
     const wasHeld = this.isHeld
     if (endMs < this.#endMs) this.#cancelTimer()
     this.#endMs = endMs
+    this.#confirmedMs = sentMs
     this.#intervalMs = intervalMs
     this.#dueMs = sentMs + intervalMs
     if (!this.#isDue) this.#stalledMs = this.#activeTime.stalledMs
@@ -124,7 +140,6 @@ export class SessionLease implements Renewals {
 
   /** Ends the lease without calling the listener, because the member knows that it has no assignment. */
   end(): void {
-    this.#hadRunOut = this.hasRunOut
     this.#endMs = Number.NEGATIVE_INFINITY
     this.#dueMs = Number.POSITIVE_INFINITY
     this.#cancelTimer()

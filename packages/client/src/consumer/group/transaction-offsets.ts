@@ -53,6 +53,7 @@ export class TransactionOffsets {
     if (sending.given === undefined) this.#checkNoneIsDiscarded([owned])
     return await this.#commit(sending, () => {
       if (!this.#options.partitions.has(owned)) throw this.#lost(owned)
+      if (call.isLate) throw this.#late(owned)
       return [this.#offsetOf(call, sending)]
     })
   }
@@ -84,12 +85,15 @@ export class TransactionOffsets {
       hasRecords: owned.progress.hasUncommittedRecords,
     }))
     return await this.#commit(sending, ({ hasAllTopics }) => {
-      const { handedOver } = partitions
+      const { handedOver, withLateWork } = partitions
       // Only `onRevoked` may still commit a revoked partition. Any other caller cannot know whether `onRevoked` has discarded the output.
       const isRevoking = handedOver !== null && partitions.has(handedOver) && isInCallback()
       const gone = deliveries.partitions.find((owned) => !partitions.has(owned)) ?? (isRevoking ? null : handedOver)
       partitions.handedOver = null
+      partitions.withLateWork = null
       if (gone !== null) throw this.#lost(gone)
+      // The records of that work are redelivered, so the transaction could contain their output twice.
+      if (withLateWork !== null) throw this.#late(withLateWork)
       return atCall.map(({ owned, offset, generation, hasRecords }) => {
         if (!partitions.has(owned)) return null
         const call = callOf.get(owned)
@@ -187,6 +191,14 @@ export class TransactionOffsets {
       what,
       'ILLEGAL_GENERATION',
       `the position in "${topic}-${partition}" was reset before the offsets were sent`,
+    )
+  }
+
+  #late({ topic, partition }: GroupPartition): ProtocolError {
+    return groupError(
+      `commit offsets of group "${this.#options.group}"`,
+      'ILLEGAL_GENERATION',
+      `the member's session may have expired while it processed "${topic}-${partition}", so those records are delivered again`,
     )
   }
 

@@ -46,6 +46,7 @@ export class Generation implements HandlerHost {
   readonly session: Session
   readonly offsets: OwnedOffsets
   readonly share: EventLoopShare
+  readonly lease: SessionLease
   ending: HandlerHost['ending'] = null
   readonly #options: GenerationOptions
   readonly #fetcher: Fetcher
@@ -68,6 +69,7 @@ export class Generation implements HandlerHost {
       showsControl: true,
       topicTimeoutMs: Number.POSITIVE_INFINITY,
     })
+    this.lease = options.lease
     this.share = new EventLoopShare(session.client.ports, options.lease)
   }
 

@@ -1,5 +1,5 @@
 /** Calls `eachMessage` or `eachBatch` for one batch, and records its progress in `OwnedPartition.resolved`. */
-import type { EventLoopShare } from '@ottla/client/consumer'
+import type { EventLoopShare, SessionLease } from '@ottla/client/consumer'
 import { ProtocolError } from '@ottla/protocol'
 import type { EachBatchHandler, EachMessageHandler } from '../../../types/index.js'
 import { mappedError, parseOffset, protocolError } from '../error-mapping.ts'
@@ -14,6 +14,8 @@ export interface HandlerHost {
   readonly session: Session
   readonly offsets: OwnedOffsets
   readonly share: EventLoopShare
+  /** `share` passes each of its readings of the clock to this lease. */
+  readonly lease: SessionLease
   /** Why the generation has ended, or null while it runs. */
   readonly ending: 'rebalance' | 'stop' | null
   /** False while the member's session may have expired. */
@@ -34,17 +36,21 @@ interface Call {
 
 export async function callEachMessage(eachMessage: EachMessageHandler, { host, owned, batch }: Call): Promise<void> {
   const { topic, partition, key } = owned
-  const { offsets, share } = host
+  const { offsets, share, lease } = host
   const { controls, config } = host.session
-  const { heartbeat, pause } = handlerControls(host, owned)
+  let mayHaveLeft = false
+  const { heartbeat, pause } = handlerControls(host, owned, () => {
+    mayHaveLeft = true
+  })
   for (const message of batch.messages) {
     const turn = share.next()
     if (turn !== null) await turn
-    if (host.ending !== null || !host.isAssignmentCurrent) return
+    if (host.ending !== null || !lease.admitsRecord()) return
     if (controls.isPaused(owned) || (controls.seeks.size > 0 && controls.seeks.has(key))) return
     // The offset is read first, because a handler may change the message.
     const nextOffset = Number(message.offset) + 1
     await eachMessage({ topic, partition, message, heartbeat, pause })
+    if (mayHaveLeft) return
     owned.resolved = nextOffset
     owned.silentSeconds = 0
     if (config.autoCommit && offsets.isCommitDue) await offsets.autoCommit()
@@ -63,7 +69,7 @@ export async function callEachBatch(eachBatch: EachBatchHandler, { host, owned, 
   }
   const isLost = (): boolean => owned.silentSeconds !== null && !host.isAssignmentCurrent
   await eachBatch({
-    ...handlerControls(host, owned),
+    ...handlerControls(host, owned, () => noted(true)),
     batch,
     resolveOffset: (offset) => host.newest.resolve(owned.key, offsetAfter(parseOffset(offset, { least: -1 }), ends)),
     uncommittedOffsets: () => ({ topics: byTopic(host.newest.offsets.uncommitted(), processedOffset) }),
@@ -80,13 +86,15 @@ export async function callEachBatch(eachBatch: EachBatchHandler, { host, owned, 
   if (config.eachBatchAutoResolve && !mayHaveLeft) owned.resolved = ends.nextOffset
 }
 
-function handlerControls(host: HandlerHost, owned: OwnedPartition) {
+/** `onExpired` is called when `heartbeat` reports an expired session. The handler may catch that error, and return early. */
+function handlerControls(host: HandlerHost, owned: OwnedPartition, onExpired: () => void) {
   return {
     /** Sends a heartbeat if one is due. Also ends a long handler that the group waits for or may have replaced. */
     async heartbeat(): Promise<void> {
       if (owned.silentSeconds !== null) owned.silentSeconds = 0
       await host.share.renew()
       if (owned.silentSeconds === null || (host.ending !== 'rebalance' && host.isAssignmentCurrent)) return
+      if (!host.isAssignmentCurrent) onExpired()
       host.giveUp()
       throw protocolError(new ProtocolError('REBALANCE_IN_PROGRESS'))
     },

@@ -1,0 +1,104 @@
+/** Tests that work which ends after the session's lease has run out does not count as processed, unless the application commits it. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { eachSeed, IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
+import { LeaseModel, PATTERNS } from '../testing/lease-model.ts'
+import { type Application, runApplication } from '../testing/queue-fixture.ts'
+import type { GroupConsumerOptions } from './group-consumer-options.ts'
+
+const QUICK_PATTERNS = ['concurrent keys return', 'forEachBatch returns', 'records breaks, and reads again']
+
+for (const pattern of IS_LONG_RUN ? Object.keys(PATTERNS) : QUICK_PATTERNS) {
+  test(`every committed record has been handled: ${pattern}`, async (t) => {
+    // A member that waits for a stalled one reports that.
+    t.mock.method(process, 'emitWarning', () => {})
+    await eachSeed({ file: import.meta.url, count: IS_LONG_RUN ? 8 : 1 }, (seed) =>
+      runApplication((application) =>
+        new LeaseModel(application, { seed, pattern }).run(seed % 2 === 0 ? 'classic' : 'consumer'),
+      ),
+    )
+  })
+}
+
+/** Starts a member of three records. `lapse` lets its lease run out, and resolves when a heartbeat has renewed it. */
+async function memberOfThree({ open, time, network }: Application, options: Partial<GroupConsumerOptions> = {}) {
+  const kafka = open()
+  await (await kafka.admin()).createTopics([{ name: 't' }, { name: 'out' }])
+  await (await kafka.producer()).sendBatch('t', Array(3).fill({ value: 'v' }))
+  const onLost = (): void => assert.fail('The member keeps its partition')
+  const consumer = await kafka.consumer({ group: 'g', topics: ['t'], from: 'beginning', onLost, ...options })
+  let hasLapsed = false
+  const lapse = async (): Promise<void> => {
+    if (hasLapsed) return
+    hasLapsed = true
+    network.cutOneWay('broker', 'process-0')
+    while (consumer.isAssignmentCurrent) await time.sleep(100)
+    network.heal('broker', 'process-0')
+    while (!consumer.isAssignmentCurrent) await time.sleep(100)
+  }
+  return { kafka, consumer, lapse }
+}
+
+for (const [isCommitted, expected] of [
+  [false, [0, 1, 1, 2]],
+  [true, [0, 1, 2]],
+] as const) {
+  test(`late work is ${isCommitted ? 'not repeated after an explicit commit' : 'repeated after a renewal'}`, async () => {
+    for (const isLoop of [false, true]) {
+      await runApplication(async (application) => {
+        const { consumer, lapse } = await memberOfThree(application)
+        const offsets: number[] = []
+        const handle = async ({ offset }: { offset: number }, source: { commit(): Promise<void> }): Promise<void> => {
+          offsets.push(offset)
+          if (offset === 1) await lapse()
+          if (offset === 1 && isCommitted) await source.commit()
+          if (offset === 2) await consumer.leave()
+        }
+        if (isLoop) for await (const record of consumer.records()) await handle(record, consumer)
+        else await consumer.forEach(handle)
+        assert.deepEqual(offsets, expected)
+      })
+    }
+  })
+}
+
+test('a handler that throws after its lease has run out gets its record again, and no dead letter', () =>
+  runApplication(async (application) => {
+    const { kafka, consumer, lapse } = await memberOfThree(application)
+    const offsets: number[] = []
+    const handle = async ({ offset }: { offset: number }): Promise<void> => {
+      if (offsets.push(offset) === 1) throw await lapse().then(() => new Error('The session has expired'))
+      if (offset === 2) await consumer.leave()
+    }
+    await consumer.forEach(handle, { deadLetters: { producer: await kafka.producer(), topic: 'out' } })
+    assert.deepEqual([offsets, await application.records('out')], [[0, 0, 1, 2], []])
+  }))
+
+for (const size of [1, 3]) {
+  test(`late work has its effect once, in transactions of ${size} records`, () =>
+    runApplication(async (application) => {
+      const { consumer, lapse } = await memberOfThree(application, { autoCommit: false })
+      const producer = await application.open().producer({ transactionalId: 'copy' })
+      const errors: string[] = []
+      let buffered: number[] = []
+      for await (const { offset } of consumer.records()) {
+        buffered.push(offset)
+        if (offset === 1) await lapse()
+        if ((offset + 1) % size !== 0) continue
+        const offsets = buffered
+        buffered = []
+        try {
+          await producer.transaction(async (transaction) => {
+            for (const one of offsets) void transaction.send('out', { value: `${one}` })
+            await transaction.sendOffsets(consumer)
+          })
+          if (offset === 2) break
+        } catch (error) {
+          errors.push(`${error}`)
+          await consumer.seek(offsets[0]!)
+        }
+      }
+      assert.equal((await application.records('out')).map(({ value }) => `${value}`).join(' '), '0 1 2')
+      assert.match(errors.join(), size === 1 ? /^$/ : /^[^,]*session may have expired while it processed "t-0"/)
+    }))
+}
