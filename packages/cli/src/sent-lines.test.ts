@@ -12,7 +12,11 @@ test('distinguishes rejected lines from those that may be stored, and blames the
     new RangeError('Rejected'),
     new RangeError('Too'),
   ]
-  for (const [index, error] of [...outcomes.entries()].toReversed()) sent.add(index + 1)(error)
+  for (const [index, error] of [...outcomes.entries()].toReversed()) {
+    const { stored, failed } = sent.add([index + 1])
+    if (error === null) stored(1)
+    else failed(0, error)
+  }
   await sent.settled()
   const { message } = sent.failure({ ended: null, nextLine: 6, advice: '' }) as Error
   assert.deepEqual(message.split('\n'), [
@@ -27,7 +31,7 @@ test('distinguishes rejected lines from those that may be stored, and blames the
 test('without any acknowledgement, still names a rejected line and those that may be stored', () => {
   const reportOf = (error: Error, nextLine: number | null) => {
     const sent = new SentLines()
-    sent.add(3)(error)
+    sent.add([3]).failed(0, error)
     return (sent.failure({ ended: null, nextLine, advice: '' }) as Error).message
   }
   assert.match(reportOf(new RangeError('No'), 4), /^Line 3: No\nNo record .*\nNot stored: line 3\n.*before line 4/)

@@ -1,7 +1,7 @@
 /** Tracks the outcome of each input line of `ottla produce`, so that a failure can say exactly what a second run must send. */
 import { errorMessageOf, Notifier } from '@ottla/base'
 import { DeliveryTimeoutError, DisposedError, RecordTooLargeError } from '@ottla/client/errors'
-import { RejectedBatchError } from '@ottla/client/producer'
+import { type RecordOutcomes, RejectedBatchError } from '@ottla/client/producer'
 import { CommandError } from './exit-codes.ts'
 import { countText } from './output.ts'
 
@@ -27,13 +27,18 @@ export class SentLines {
     return this.#first?.error
   }
 
-  /** Returns the callback for the line's outcome, which takes null if the record was stored. */
-  add(line: number): (error: Error | null) => void {
-    this.#sent++
-    return (error) => {
-      if (error === null) this.stored++
-      else this.#fail(line, error)
-      this.#completed.notifyAll()
+  /** Returns the receiver for the outcomes of the records from these lines. */
+  add(lines: readonly number[]): RecordOutcomes {
+    this.#sent += lines.length
+    return {
+      stored: (count) => {
+        this.stored += count
+        this.#completed.notifyAll()
+      },
+      failed: (index, error) => {
+        this.#fail(lines[index]!, error)
+        this.#completed.notifyAll()
+      },
     }
   }
 

@@ -38,7 +38,7 @@ const LAST_WAIT_MS_MAX = 10_000
 const SPACE = 32
 /** A longer line may exceed the topic's max.message.bytes. */
 const USUAL_LINE_BYTES_MAX = 64 * 1024
-/** The maximum number of unacknowledged lines. For short lines, their callbacks take more memory than the producer's buffer. */
+/** The maximum number of unacknowledged lines. It also bounds the lines whose outcome a failure leaves unknown. */
 const PENDING_LINES_MAX = 50_000
 const REPARTITION_ADVICE = 'To choose the partitions by key instead, add --repartition'
 
@@ -128,6 +128,10 @@ class LineSender {
   readonly #options: LineSenderOptions
   #partitionCount: number
   #acceptedBytes = USUAL_LINE_BYTES_MAX
+  #bytes = 0
+  /** The records that are parsed and not sent yet, and the number of the line of each. */
+  #records: NonNullable<ReturnType<LineParser>>[] = []
+  #lines: number[] = []
 
   constructor(options: LineSenderOptions) {
     this.#options = options
@@ -136,39 +140,55 @@ class LineSender {
 
   /** Resolves at the end of the input, or after a record has failed. Rejects for an invalid line, or when the signal aborts. */
   async sendAll(chunks: AsyncIterable<readonly Buffer[]>): Promise<void> {
-    const { producer, topic, parse, encode, signal, progress } = this.#options
-    let number = 0
-    let bytes = 0
+    const { producer, signal, progress } = this.#options
     for await (const lines of chunks) {
-      for (const line of lines) {
-        if (this.sent.pendingCount >= PENDING_LINES_MAX)
-          await this.sent.settled({ pendingMax: PENDING_LINES_MAX / 2, signal })
-        if (this.sent.hasFailed) return
-        number++
-        const isSkipped = encode !== null && line.every((byte) => byte <= SPACE)
-        const parsed = isSkipped ? null : parse(line, number)
-        const record = parsed === null || encode === null ? parsed : await encode(parsed, number)
-        this.nextLine = number + 1
-        if (record === null) continue
-        this.hasRecords = true
-        this.hasKeys ||= record.key !== undefined
-        bytes += line.length
-        producer.sendWithCallback(topic, record, this.sent.add(number))
-        const partition = record.partition ?? -1
-        if (partition < this.#partitionCount && line.length <= this.#acceptedBytes) continue
-        await producer.flush({ signal })
-        await this.sent.settled({ signal })
-        this.lacksPartition = partition >= this.#partitionCount && this.sent.firstError instanceof RangeError
-        this.#partitionCount = Math.max(this.#partitionCount, partition + 1)
-        this.#acceptedBytes = Math.max(this.#acceptedBytes, line.length)
+      if (this.sent.pendingCount >= PENDING_LINES_MAX)
+        await this.sent.settled({ pendingMax: PENDING_LINES_MAX / 2, signal })
+      try {
+        await this.#sendChunk(lines)
+      } finally {
+        this.#sendParsed()
       }
-      progress?.update(this.sent.stored, bytes)
+      progress?.update(this.sent.stored, this.#bytes)
       if (this.sent.hasFailed) return
       // Wait for buffer space after sending and not before, because an interruption during the wait would lose the records that were
       // already read.
       await producer.writable({ signal })
     }
     this.nextLine = null
+  }
+
+  async #sendChunk(lines: readonly Buffer[]): Promise<void> {
+    const { producer, parse, encode, signal } = this.#options
+    for (const line of lines) {
+      if (this.sent.hasFailed) return
+      const number = this.nextLine!
+      const isSkipped = encode !== null && line.every((byte) => byte <= SPACE)
+      const parsed = isSkipped ? null : parse(line, number)
+      const record = parsed === null || encode === null ? parsed : await encode(parsed, number)
+      this.nextLine = number + 1
+      if (record === null) continue
+      this.hasRecords = true
+      this.hasKeys ||= record.key !== undefined
+      this.#bytes += line.length
+      this.#records.push(record)
+      this.#lines.push(number)
+      const partition = record.partition ?? -1
+      if (partition < this.#partitionCount && line.length <= this.#acceptedBytes) continue
+      this.#sendParsed()
+      await producer.flush({ signal })
+      await this.sent.settled({ signal })
+      this.lacksPartition = partition >= this.#partitionCount && this.sent.firstError instanceof RangeError
+      this.#partitionCount = Math.max(this.#partitionCount, partition + 1)
+      this.#acceptedBytes = Math.max(this.#acceptedBytes, line.length)
+    }
+  }
+
+  #sendParsed(): void {
+    const { producer, topic } = this.#options
+    producer.sendEach(topic, this.#records, this.sent.add(this.#lines))
+    this.#records = []
+    this.#lines = []
   }
 }
 

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { fakeCluster } from '../testing/fake-broker.ts'
+import { runApplication } from '../testing/queue-fixture.ts'
 import { Producer } from './producer.ts'
 
 /** A producer whose broker responds with this error code after 100 ms. */
@@ -27,7 +28,11 @@ test('a callback gets the outcome of its record once, before a flush resolves, a
   ] as const) {
     const { time, producer } = await producerWith(code)
     const outcomes: unknown[] = []
-    const send = () => producer.sendWithCallback('t', { key: null, value: 'a' }, (error) => outcomes.push(error?.name))
+    const send = () =>
+      producer.sendEach('t', [{ key: null, value: 'a' }], {
+        stored: () => outcomes.push(undefined),
+        failed: (_, error) => outcomes.push(error.name),
+      })
     send()
     await time.until(producer.flush())
     assert.deepEqual(outcomes, [expected])
@@ -36,6 +41,25 @@ test('a callback gets the outcome of its record once, before a flush resolves, a
     assert.deepEqual(outcomes, [expected, 'DisposedError'])
   }
 })
+
+test('records that are sent together fail separately, and each failure names its record', () =>
+  runApplication(async ({ open, records }) => {
+    const kafka = open()
+    await (await kafka.admin()).createTopics([{ name: 't', partitions: 2, configs: { 'cleanup.policy': 'compact' } }])
+    const producer = await kafka.producer()
+    // A compacted topic rejects a record without a key, and the producer one for partition 2.
+    const keys = ['a', null, 'b', 'c', 'd', 'e', null, 'f']
+    const partitions = [0, 1, 0, 2, 0, 1, 0, 0]
+    const outcome = { stored: [] as number[], failed: [] as number[] }
+    producer.sendEach(
+      't',
+      keys.map((key, index) => ({ key, partition: partitions[index]!, value: 'v' })),
+      { stored: (count) => outcome.stored.push(count), failed: (index) => outcome.failed.push(index) },
+    )
+    await producer.flush()
+    assert.deepEqual([outcome.stored.reduce((sum, count) => sum + count), outcome.failed.sort()], [5, [1, 3, 6]])
+    assert.equal((await records('t')).map(({ key }) => key).join(''), 'abdf')
+  }))
 
 test('a send waits only as long as its options allow', async () => {
   const { time, producer } = await producerWith(0)

@@ -1,6 +1,6 @@
 /** Reports the result of a send, with one promise per call, regardless of how many records and batches the call spans. */
 import { assert, type Deferred, deferred } from '@ottla/base'
-import type { Delivery, Stored } from './producer-batch.ts'
+import type { Delivery, Separable, Stored } from './producer-batch.ts'
 
 /** Where a record was stored. */
 export interface RecordMetadata {
@@ -66,33 +66,72 @@ export class RecordReport implements Report<RecordMetadata> {
   }
 }
 
-/** Reports on one record to a callback. It allocates a promise only for a `flush` that finds the record waiting. */
-export class CallbackReport implements Report<void> {
-  observer: Observer | null = null
-  readonly isAtomic = true
-  readonly #onSettled: OnSettled
-  #outcome: Deferred<void> | null = null
+/** Receives the outcomes of records that are stored or fail independently of each other. */
+export interface RecordOutcomes {
+  stored(count: number): void
+  /** `index` is the record's position in the call. */
+  failed(index: number, error: Error): void
+}
 
-  constructor(onSettled: OnSettled) {
-    this.#onSettled = onSettled
+/** Reports on each record of a call, without an object for each. */
+export class EachRecordReport implements Report<void>, Separable {
+  observer: Observer | null = null
+  readonly isAtomic = false
+  readonly separable: Separable = this
+  readonly #outcome = deferred<void>()
+  readonly #outcomes: RecordOutcomes
+  readonly #recordCount: number
+  /** The first record that has neither been appended to a batch nor failed. Records are accepted in their order. */
+  #next = 0
+  #left: number
+  #error: Error | null = null
+
+  constructor(recordCount: number, outcomes: RecordOutcomes) {
+    this.#recordCount = recordCount
+    this.#left = recordCount
+    this.#outcomes = outcomes
   }
 
-  /** Never rejects. Must be read before the record has an outcome. */
+  /** Never rejects. */
   get outcome(): Promise<void> {
-    this.#outcome ??= deferred<void>()
     return this.#outcome.promise
   }
 
-  stored(): void {
-    this.observer?.({ stored: null })
-    this.#outcome?.resolve()
-    this.#onSettled(null)
+  appended(): number {
+    return this.#next++
   }
 
-  failed(error: Error): void {
-    this.observer?.({ error })
-    this.#outcome?.resolve()
-    this.#onSettled(error)
+  single(index: number): Delivery {
+    return {
+      isAtomic: true,
+      outcome: this.outcome,
+      stored: (stored, firstIndex) => this.stored(stored, firstIndex, 1),
+      failed: (error) => this.#fail(index, error),
+    }
+  }
+
+  stored(_stored: Stored, _firstIndex: number, count: number): void {
+    this.#outcomes.stored(count)
+    this.#complete(count)
+  }
+
+  /** Fails the next records that are in no batch yet, by default all of them. */
+  failed(error: Error, count = this.#recordCount - this.#next): void {
+    for (let left = count; left > 0; left--) this.#fail(this.#next++, error)
+  }
+
+  #fail(index: number, error: Error): void {
+    this.#error ??= error
+    this.#outcomes.failed(index, error)
+    this.#complete(1)
+  }
+
+  #complete(count: number): void {
+    this.#left -= count
+    assert(this.#left >= 0, 'A record must not be completed twice')
+    if (this.#left > 0) return
+    this.observer?.(this.#error === null ? { stored: null } : { error: this.#error })
+    this.#outcome.resolve()
   }
 }
 

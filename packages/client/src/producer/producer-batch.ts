@@ -30,8 +30,18 @@ export interface Delivery {
   readonly outcome: Promise<unknown>
   /** Whether the call's records stay in one batch, so that they are stored together or not at all. */
   readonly isAtomic: boolean
+  /** Set if each record of the call has an outcome of its own. */
+  readonly separable?: Separable
   stored(stored: Stored, firstIndex: number, count: number): void
   failed(error: Error, count: number): void
+}
+
+/** A call that stands for one call for each of its records. Those calls are created only for a batch that fails. */
+export interface Separable {
+  /** Called when the call's next record has been appended to a batch. Returns its index in the call. */
+  appended(): number
+  /** Returns a call for this record alone. */
+  single(index: number): Delivery
 }
 
 /** A run of consecutive records in a batch that belong to the same send call. */
@@ -39,6 +49,8 @@ interface Span {
   readonly delivery: Delivery
   readonly firstIndex: number
   count: number
+  /** For a separable call, the index of each record in that call. */
+  readonly indexes: number[] | null
 }
 
 /** The calls whose records a broker has named as invalid, with the error of each. */
@@ -68,7 +80,7 @@ export class ProducerBatch {
   readonly builder: BatchBuilder
   /** Resolves when every record has been acknowledged or has failed. Never rejects. */
   readonly settled: Deferred<void> = deferred<void>()
-  readonly #spans: Span[] = []
+  #spans: Span[] = []
   /** The sequence number of the first record, or −1 until one is assigned. */
   baseSequence = -1
   isInFlight = false
@@ -131,10 +143,26 @@ export class ProducerBatch {
     assert(this.#state === 'open', 'Records must not be appended to a closed batch')
     const index = this.builder.recordCount
     if (!this.builder.append(record)) return false
-    const last = this.#spans.at(-1)
-    if (last?.delivery === delivery) last.count++
-    else this.#spans.push({ delivery, firstIndex: index, count: 1 })
+    const { separable } = delivery
+    let last = this.#spans.at(-1)
+    if (last?.delivery !== delivery) {
+      last = { delivery, firstIndex: index, count: 0, indexes: separable === undefined ? null : [] }
+      this.#spans.push(last)
+    }
+    last.count++
+    if (separable !== undefined) last.indexes!.push(separable.appended())
     return true
+  }
+
+  /** Replaces each separable call by the calls of its records. */
+  separateCalls(): void {
+    this.#spans = this.#spans.flatMap((span) => {
+      const { delivery, firstIndex, indexes } = span
+      if (indexes === null) return span
+      return indexes.map((index, at) => {
+        return { delivery: delivery.separable!.single(index), firstIndex: firstIndex + at, count: 1, indexes: null }
+      })
+    })
   }
 
   /** Closes the batch and compresses its records. Returns whether the batch can be sent now. If not, `onReady` is called later. */
@@ -196,6 +224,7 @@ export class ProducerBatch {
   /** A call in `blamed` gets its own error. */
   fail(error: Error, blamed?: Blame): void {
     this.#complete()
+    this.separateCalls()
     for (const span of this.#spans) span.delivery.failed(blamed?.get(span.delivery) ?? error, span.count)
   }
 

@@ -17,9 +17,9 @@ import { checkOptions, withDefaults } from '../option-names.ts'
 import {
   BatchReport,
   type BatchResult,
-  CallbackReport,
-  type OnSettled,
+  EachRecordReport,
   type RecordMetadata,
+  type RecordOutcomes,
   RecordReport,
   type Report,
 } from './delivery-reports.ts'
@@ -132,12 +132,13 @@ export class Producer {
     return this.#deliver(topic, [record], new RecordReport())
   }
 
-  /** Like `send`, for a caller with so many short records that a promise for each would dominate its CPU time. @internal */
-  sendWithCallback(topic: string, record: NewRecord, onSettled: OnSettled): void {
+  /** Like one `send` for each record, for a caller with so many short records that those calls would dominate its CPU time. @internal */
+  sendEach(topic: string, records: readonly NewRecord[], outcomes: RecordOutcomes): void {
+    const report = new EachRecordReport(records.length, outcomes)
     try {
-      this.#accept(topic, [record], new CallbackReport(onSettled), this.#closing.signal)
+      this.#accept(topic, records, report, this.#closing.signal)
     } catch (error) {
-      onSettled(asError(error))
+      report.failed(asError(error))
     }
   }
 

@@ -355,6 +355,7 @@ export class Sender {
     const { queue, batch } = sent
     if (batch.isSettled) return
     if (!queue.isHead(batch)) return queue.requeue(batch)
+    batch.separateCalls()
     const blamed = blameOf(sent, { error: error.error, response })
     const reject = (part: ProducerBatch): void => this.#complete(part, () => queue.rejected(part, { error, blamed }))
     const canSplit = isTooLarge(error) ? batch.isDivisible : batch.callCount > 1
