@@ -19,8 +19,13 @@ import type { OutputTimes } from './output-times.ts'
 const SLICE_MS_MAX = 20
 /** A commit needs several turns of the event loop, so slices are shorter while one is in flight. */
 const COMMITTING_SLICE_MS_MAX = 4
-/** A slice that has lasted this long, in ms, ends in the middle of its round. Its handlers are slow, and have blocked the event loop. */
-const BLOCKED_MS = 100
+/** A slice that has lasted this long, in ms, ends in the middle of its round. Its handlers are slow, or the process has lost the CPU. */
+const LONG_SLICE_MS = 100
+/**
+ * Once a long slice and the commit in flight have together taken this fraction of the transaction timeout, processing waits for commits.
+ * A container's CPU limit also causes long slices, but much shorter ones.
+ */
+const BLOCKED_SHARE = 0.1
 const SLICE_ROUNDS_MAX = 100
 const ROUND_RECORDS_MAX = 500
 /** Uncommitted outputs and changes are buffered in memory. Reaching this size triggers a commit before the interval has elapsed. */
@@ -187,7 +192,7 @@ export class ProcessingLoop {
     const beganMs = this.#nowMs
     const admitsRecord = (): boolean => {
       const nowMs = this.#nowMs
-      return nowMs - beganMs < BLOCKED_MS && !session.isBehind(nowMs) && session.admitsRecord()
+      return nowMs - beganMs < LONG_SLICE_MS && !session.isBehind(nowMs) && session.admitsRecord()
     }
     const endMs = beganMs + (this.commitInFlight === null ? SLICE_MS_MAX : COMMITTING_SLICE_MS_MAX)
     for (let round = 0; round < SLICE_ROUNDS_MAX && this.#nowMs < endMs; round++) {
@@ -198,12 +203,21 @@ export class ProcessingLoop {
         count += task.process(options)
         if (admitsRecord()) continue
         this.#firstTask = (this.#firstTask + index + 1) % running.length
-        return 'blocked'
+        if (this.#isBlockedSince(beganMs)) return 'blocked'
+        return this.#isFull || this.#isCacheFull ? 'full' : 'busy'
       }
       if (this.#isFull || (count > 0 && this.#isCacheFull)) return 'full'
       if (count === 0) return 'idle'
     }
     return 'busy'
+  }
+
+  #isBlockedSince(beganMs: number): boolean {
+    const session = this.#host.session()
+    const nowMs = this.#nowMs
+    if (session.isBehind(nowMs) || !session.admitsRecord()) return true
+    const sinceMs = this.commitInFlight === null ? beganMs : this.#committedMs
+    return nowMs - sinceMs >= this.#context.settings.transactionTimeoutMs * BLOCKED_SHARE
   }
 
   async #wait(delayMs: number): Promise<void> {
