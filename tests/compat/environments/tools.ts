@@ -20,7 +20,7 @@ const PACKAGES = {
     ...['webpack@5.114.4', 'next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1', 'pnpm@10.34.10', 'yarn@1.22.22'],
     ...['jest@30.5.2', 'jest-environment-jsdom@30.5.2', 'vitest@4.1.12', 'jsdom@29.1.1'],
     ...['dd-trace@5.138.0', '@sentry/node@11.27.0', '@opentelemetry/instrumentation-kafkajs@0.32.0'],
-    ...['@opentelemetry/api@1.9.1', '@opentelemetry/sdk-trace-node@2.12.2'],
+    ...['@opentelemetry/api@1.9.1', '@opentelemetry/sdk-trace-node@2.12.2', 'newrelic@14.5.1'],
   ],
   other: ['jest@29.7.0', 'jest-environment-jsdom@29.7.0', '@yarnpkg/cli-dist@4.19.0'],
 }

@@ -46,7 +46,7 @@ const MANAGERS: Readonly<Record<string, Manager>> = {
 export function tracerParts(stage: Stage): Named[] {
   return Object.entries(MANAGERS).flatMap(([name, manager]) => {
     const project = new Project(join(stage.work, name), { manager, stage })
-    return ['opentelemetry', 'dd-trace', 'sentry'].map((tracer) => ({
+    return ['opentelemetry', 'dd-trace', 'sentry', 'newrelic'].map((tracer) => ({
       name: `${tracer} under ${name}`,
       run: () => project.checkTracer(tracer),
     }))
@@ -73,9 +73,9 @@ class Project {
     const preload = this.#manager.hasNodeModules === false ? ['--require', './.pnp.cjs'] : []
     const { output } = await succeed(process.execPath, [...preload, ...args], { cwd: this.#folder })
     await using client = await openClient({ bootstrap: broker.bootstrap })
-    // As with kafkajs, dd-trace does not see the sends of a transaction, and Sentry records no cluster id.
-    const sent = tracer === 'dd-trace' ? 2 : 3
-    const clusterIds = [tracer === 'sentry' ? null : client.metadata.clusterId]
+    // As with kafkajs, dd-trace and New Relic do not see the sends of a transaction, and Sentry and New Relic record no cluster id.
+    const sent = ['dd-trace', 'newrelic'].includes(tracer) ? 2 : 3
+    const clusterIds = [['sentry', 'newrelic'].includes(tracer) ? null : client.metadata.clusterId]
     assert.deepEqual(JSON.parse(output.toString()), { sent, handled: 3, linked: sent, clusterIds })
     return ''
   }
