@@ -16,6 +16,7 @@ import { fileURLToPath } from 'node:url'
 import { minifySync } from 'rolldown/utils'
 import { build, type InlineConfig, type Rolldown } from 'tsdown'
 import { embeddedWasm, INJECTED, licenses, nodeModules, PACKAGE_FOLDER } from './build-plugins.ts'
+import { undefinedOptions } from './undefined-options.ts'
 
 const ROOT = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
 const DIST = join(ROOT, 'dist')
@@ -324,8 +325,9 @@ async function main(): Promise<void> {
     format: 'esm',
     outExtensions: () => ({ dts: '.d.cts' }),
     dts: { dtsOnly: true },
-    // Add a reference directive, because a user's project may not include Node's types.
-    banner: { dts: '/// <reference types="node" />' },
+    plugins: [undefinedOptions],
+    // Add reference directives, because a user's project may not include Node's types, or may target a version without `ErrorOptions`.
+    banner: { dts: '/// <reference types="node" />\n/// <reference lib="es2022.error" />' },
     tsconfig: join(SOURCES, 'ottla/tsconfig.json'),
   })
   await buildPages()

@@ -416,6 +416,34 @@ test('a TypeScript application compiles in strict mode and runs, and the documen
   assert.equal(output.toString(), 'hello, Franz\n')
 })
 
+test('the types compile with a target of ES2020, and accept undefined for an option, which then has its default', async () => {
+  const program = user.write('unset.ts', [
+    "import { Kafka } from 'ottla'",
+    "import { TestCluster } from 'ottla/testing'",
+    "import 'ottla/broker'",
+    "import 'ottla/streams'",
+    'const unset = undefined',
+    'async function main(): Promise<void> {',
+    '  const cluster = await TestCluster.start()',
+    "  const kafka = new Kafka({ brokers: cluster.bootstrap, clientId: process.env['UNSET'], sasl: unset, onEvent: unset })",
+    '  const producer = await kafka.producer({ acks: unset, lingerMs: unset, transactionalId: unset })',
+    "  await producer.send('t', { key: unset, value: 'v', partition: unset }, { signal: unset })",
+    "  const consumer = await kafka.consumer({ group: 'g', topics: ['t'], from: 'beginning', autoCommit: unset })",
+    '  for await (const { value } of consumer.records({ signal: unset })) {',
+    '    console.log(String(value))',
+    '    break',
+    '  }',
+    '  await kafka.close()',
+    '  await cluster[Symbol.asyncDispose]()',
+    '}',
+    'void main()',
+  ])
+  const flags = ['--strict', '--exactOptionalPropertyTypes', '--target', 'es2020', '--module', 'nodenext']
+  const types = await run(TSC, ['--noEmit', ...flags, ...CHECK_LIBRARIES, program], { cwd: user.path })
+  assert.equal(types.output.toString(), '')
+  assert.equal((await succeed(process.execPath, [program], { cwd: user.path })).output.toString(), 'v\n')
+})
+
 test('the README examples run unmodified on the oldest supported Node', async () => {
   const node = (await oldestNode()) ?? process.execPath
   const [ofTest, ofHello] = readFileSync(`${REPOSITORY}README.md`, 'utf8').matchAll(/^```ts\n(.*?)^```$/gms)
