@@ -2,6 +2,7 @@
 import type { Row } from './row.ts'
 import { aclRows } from './rows/acl-rows.ts'
 import { cappedRows } from './rows/capped-rows.ts'
+import { clientRows } from './rows/client-rows.ts'
 import { clusterRows } from './rows/cluster-rows.ts'
 import { compactionRows } from './rows/compaction-rows.ts'
 import { diskRows } from './rows/disk-rows.ts'
@@ -43,6 +44,7 @@ const GROUPS = [
   floorRows,
   diskRows,
   raceRows,
+  clientRows,
   groupRows,
   growthRows,
 ]

@@ -9,7 +9,7 @@ import type { System } from './system.ts'
 export interface Field {
   readonly bench: Workbench
   readonly ottla: OttlaSystem
-  readonly release: System
+  readonly release: OttlaSystem
   readonly kafka: System
   readonly shared: SharedBrokers
 }

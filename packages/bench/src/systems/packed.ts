@@ -36,15 +36,23 @@ export async function installClone(): Promise<Installed> {
 export async function installLastRelease(): Promise<Installed> {
   const { name, commit } = releases().at(-1)!
   const project = join(CACHE, 'packed', commit)
-  if (!existsSync(project)) {
-    await install(project, async (scratch) => {
-      // Packing builds into the clone, which tests share, so it is done in a copy of hard links.
-      const clone = join(await commandOf(commit), '../../../..')
-      await succeed('cp', ['-al', clone, join(scratch, 'clone')])
-      return join(scratch, 'clone')
-    })
-  }
+  if (!existsSync(project)) await install(project, (scratch) => copyOfRelease(commit, scratch))
   return { command: join(project, COMMAND), origin: name }
+}
+
+/** Returns the folder of the last release's kafkajs adapter. */
+export async function installLastAdapter(): Promise<string> {
+  const { commit } = releases().at(-1)!
+  const project = join(CACHE, 'packed', `${commit}-kafkajs`)
+  if (!existsSync(project))
+    await install(project, async (scratch) => join(await copyOfRelease(commit, scratch), 'packages/kafkajs'))
+  return join(project, 'node_modules/ottla-kafkajs')
+}
+
+/** Packing builds into the clone, which tests share, so it is done in a copy of hard links. */
+async function copyOfRelease(commit: string, scratch: string): Promise<string> {
+  await succeed('cp', ['-al', join(await commandOf(commit), '../../../..'), join(scratch, 'clone')])
+  return join(scratch, 'clone')
 }
 
 async function install(project: string, cloneIn: (scratch: string) => Promise<string>): Promise<void> {
