@@ -26,6 +26,7 @@ const MASKS: readonly (readonly [RegExp, string])[] = [
   [/\b\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME'],
   // Timestamps in milliseconds, and producer ids, which start at the current time.
   [/\b\d{13}\b/g, 'TIME'],
+  [/\bCluster: [\w.-]+:\d+\S*/g, 'Cluster: ADDRESS'],
   [/\b\d+(\.\d)? (B|[KMGT]iB)\b/g, 'SIZE'],
 ]
 

@@ -4,6 +4,8 @@ import { UsageError } from './arguments.ts'
 import type { CommandContext } from './context.ts'
 import { isOfLibrdkafka, translated, withWrittenNames } from './librdkafka-names.ts'
 
+type Entry = ReturnType<typeof parseProperties>[number]
+
 export interface ClientProperties {
   /**
    * Returns a setting by Java's name, which the file may also have under librdkafka's. Throws UsageError if the value cannot be resolved.
@@ -13,6 +15,8 @@ export interface ClientProperties {
   /** Like `get`, but does not resolve references to external values. */
   peek(name: string): string | undefined
   keys(): Iterable<string>
+  /** The settings as they are written, including repeated names. */
+  readonly entries: readonly Entry[]
   /** Rewrites an error message about Java's settings with the names that the file uses. */
   inWrittenNames(message: string): string
 }
@@ -25,7 +29,8 @@ export interface PropertiesFile {
 /** Reads the properties file. Rejects with UsageError if it cannot be read. */
 export async function clientProperties(context: CommandContext, path: string): Promise<ClientProperties> {
   const { disk, environment = {} } = context
-  const values = valuesOf(disk, path)
+  const entries = entriesOf(disk, path)
+  const values = new Map(entries.map(({ key, value }) => [key, value]))
   const readText = (file: string): string => decodeText(disk.readFile(file)).text
   const namesIn = (directory: string): string[] | null => {
     try {
@@ -41,6 +46,7 @@ export async function clientProperties(context: CommandContext, path: string): P
     get: (name) => translated(name, { get, readText, namesIn }),
     peek: (name) => translated(name, { get: written, readText, namesIn }),
     keys: () => values.keys(),
+    entries,
     inWrittenNames: (message) => withWrittenNames(message, written),
   })
   if (!values.has('config.providers')) return resolvedBy(written)
@@ -66,13 +72,13 @@ function provided(
   return value
 }
 
-function valuesOf(disk: CommandContext['disk'], path: string): Map<string, string> {
+function entriesOf(disk: CommandContext['disk'], path: string): Entry[] {
   try {
     // Doubling the backslashes in librdkafka's settings makes the parser keep them. Inline PEM may continue on the next line.
     const text = decodeText(disk.readFile(path)).text.replaceAll(/^[ \t]*([\w.]+)[ \t]*=.*$/gm, (line, name: string) =>
       isOfLibrdkafka(name) && !name.endsWith('.pem') ? line.replaceAll('\\', '\\\\') : line,
     )
-    return new Map(parseProperties(text).map(({ key, value }) => [key, value.trim()]))
+    return parseProperties(text).map((entry) => ({ ...entry, value: entry.value.trim() }))
   } catch (error) {
     throw new UsageError(`Cannot read the client settings in ${path}: ${errorMessageOf(error)}`)
   }

@@ -25,11 +25,41 @@ test("a command connects to the file's bootstrap.servers unless -b is given", as
     ['bootstrap.servers=file:1', '-b given:1 topic list', undefined, 'given:1'],
     ['bootstrap.servers=a:1,localhost:9092', 'topic list', '127.0.0.1', '127.0.0.1'],
     ['bootstrap.servers=file:1', 'topic list', '', 'file:1'],
-    ['bootstrap.servers=', 'topic list', 'other:1', 'other:1'],
+    ['', 'topic list', 'other:1', 'other:1'],
+    ['# none\r\n\r\n', 'topic list', 'other:1', 'other:1'],
+    ['security.protocol=PLAINTEXT\nsasl.mechanism=PLAIN', 'topic list', 'other:1', 'other:1'],
+    ['linger.ms=5\nmetadata.recovery.rebootstrap.trigger.ms=1', 'topic list', 'other:1', 'other:1'],
+    ['bootstrap.servers=a:1,b:1\nmetadata.broker.list=B:1\nproducer.bootstrap.servers=a:1', 'cluster', '', 'a:1,b:1'],
+    ['spring.kafka.bootstrap-servers=file:1', 'topic list -b given:1', undefined, 'given:1'],
     ['client.id=a', 'topic list', undefined, '127.0.0.1:9092'],
   ] as const) {
     const { err } = await withFile(text, line, variable)
     assert.equal(err.split('\n')[0], `ottla: Cannot reach any broker (${address})`, `${text}, ${line}`)
+  }
+})
+
+test('a file that may name a cluster in a way that is not understood is rejected, with its line', async () => {
+  for (const [text, message] of [
+    ['acks=1\nspring.kafka.bootstrap-servers=file:1', /Line 2 of .* spring.kafka.bootstrap-servers is not a client/],
+    ['{\n  "bootstrap.servers": "file:1"\n}', /Line 2 of/],
+    ['{"password":"secret","brokers":["file:1"]}', /has no Kafka client setting: line 1/],
+    ['KAFKA_BOOTSTRAP_SERVERS=file:1', /Line 1 of/],
+    ['client.id=a\nexport KAFKA_BROKERS=file:1', /Line 2 of .* KAFKA_BROKERS is not/],
+    ['kafka:\n  acks: all\n  brokers:\n    - file:1', /Line 3 of/],
+    ['client.id=a\nbootstrap.server=file:1', /Line 2 of/],
+    ['bootstrap.servers=file:1\nconsumer.bootstrap.servers=other:1', /Line 2 of/],
+    ['client.id=a\r\nbootstrap.servers=\r\n', /bootstrap.servers in line 2 of \/home\/a is empty/],
+    ['[a]\nbootstrap.servers=file:1\n[b]\nbootstrap.servers=other:1', /Lines 2 and 4 of .* different clusters/],
+    ['metadata.broker.list=file:1\nbootstrap.servers=other:1', /Lines 1 and 2 of/],
+    ['# shop\nkafka.url=file:1', /has no Kafka client setting: line 2/],
+  ] as const) {
+    for (const variable of [undefined, 'other:1']) {
+      const { code, err } = await withFile(text, 'topic delete t', variable)
+      assert.equal(code, 2, text)
+      assert.match(err, message)
+      assert.match(err, /choose the cluster with --bootstrap/)
+      assert.doesNotMatch(err, /secret/)
+    }
   }
 })
 

@@ -3,6 +3,7 @@ import { addressText, parseBootstrap } from '@ottla/client'
 import type { Command } from 'commander'
 import { UsageError } from './arguments.ts'
 import type { PropertiesFile } from './client-properties.ts'
+import { checkClusterInFile } from './cluster-in-file.ts'
 import type { CommandContext } from './context.ts'
 import { resolveBootstrap } from './named-clusters.ts'
 
@@ -47,24 +48,45 @@ export function applyCommandConfig(context: CommandContext, command: Command, fi
     warn(`enable.ssl.certificate.verification in ${path} is not used: certificates are always verified`)
 }
 
-function adoptBootstrap(context: CommandContext, command: Command, { path, values }: PropertiesFile): void {
+function adoptBootstrap(context: CommandContext, command: Command, file: PropertiesFile): void {
+  const { path, values } = file
   const source = command.getOptionValueSource('bootstrap')
   if (source === 'cli') return
-  // librdkafka accepts the security protocol before each address.
-  const ofFile = values.get('bootstrap.servers')?.replaceAll(/\b(?:SASL_)?(?:SSL|PLAINTEXT):\/\//gi, '') ?? ''
+  const registry = command.opts()['registry'] ?? values.peek('schema.registry.url')
+  const needsCluster = command.parent?.name() !== 'schema' || registry === undefined
+  if (needsCluster) checkClusterInFile(file, (a, b) => a === b || haveCommonBroker(context, [a, b]))
+  const ofFile = withoutProtocols(values.get('bootstrap.servers') ?? '')
   if (ofFile === '') return
   const ofEnvironment: string = source === 'env' ? command.opts()['bootstrap'] : ''
   if (ofEnvironment === '') return void command.setOptionValueWithSource('bootstrap', ofFile, 'config')
-  const addressesOf = (list: string): string[] =>
-    parseBootstrap(resolveBootstrap(list, context.clustersFile ?? (() => null))).map((address) =>
+  if (haveCommonBroker(context, [ofFile, ofEnvironment])) return
+  throw new UsageError(
+    `OTTLA_BOOTSTRAP is ${ofEnvironment}, but bootstrap.servers in ${path} is ${ofFile}. Choose the cluster with --bootstrap, or unset the variable`,
+  )
+}
+
+/** librdkafka accepts the security protocol before each address. */
+function withoutProtocols(list: string): string {
+  return list.replaceAll(/\b(?:SASL_)?(?:SSL|PLAINTEXT):\/\//gi, '')
+}
+
+/** Two lists with a common broker name the same cluster. */
+function haveCommonBroker(context: CommandContext, lists: readonly [string, string]): boolean {
+  const [first, second] = lists.map((list) =>
+    addressesOf(resolveBootstrap(withoutProtocols(list), context.clustersFile ?? (() => null))),
+  )
+  return first!.some((address) => second!.includes(address))
+}
+
+/** Returns no address for a text that is no list of brokers. */
+function addressesOf(list: string): string[] {
+  try {
+    return parseBootstrap(list).map((address) =>
       addressText(address)
         .toLowerCase()
         .replace(/^localhost:/, '127.0.0.1:'),
     )
-  const known = addressesOf(ofFile)
-  // Two lists with a common broker name the same cluster.
-  if (addressesOf(ofEnvironment).some((address) => known.includes(address))) return
-  throw new UsageError(
-    `OTTLA_BOOTSTRAP is ${ofEnvironment}, but bootstrap.servers in ${path} is ${ofFile}. Choose the cluster with --bootstrap, or unset the variable`,
-  )
+  } catch {
+    return []
+  }
 }

@@ -15,6 +15,8 @@ export interface CommandContext {
   readonly signal: AbortSignal
   /** Connects, or rejects with BrokersUnreachableError. The caller disposes of the client. */
   openClient(bootstrap: string, settings?: ClientSettings): Promise<Client>
+  /** Reports the address of a service that the command changes, if that is no cluster: see destructive-commands.ts. */
+  readonly onTarget?: (kind: 'Registry', address: string) => void
   /** The default settings of `openClient`. */
   readonly clientSettings?: ClientSettings
   /** Reads the user's clusters file. Returns null if it does not exist. */

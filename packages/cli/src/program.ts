@@ -22,6 +22,7 @@ import {
 } from './command-options.ts'
 import type { ServeOptions } from './commands/serve.ts'
 import type { ClientSettings, CommandContext } from './context.ts'
+import { isDestructive, namingCluster } from './destructive-commands.ts'
 import { EXIT_CODES_HELP } from './exit-codes.ts'
 import { FORMAT_HELP } from './format.ts'
 import { CLUSTERS_HELP } from './named-clusters.ts'
@@ -64,7 +65,8 @@ export function buildProgram(runner: Runner, typed: readonly string[] = []): Com
       const command = invoked!
       const invocation = { command: pathOf(command), typed, operands: command.args, options: command.opts() }
       for (const warning of likelyMistakes(invocation)) context.streams.writeError(`Warning: ${printable(warning)}\n`)
-      await act(withSettings(context, { ...(await commandConfigSettings(context, command)), ...settings }))
+      const own = isDestructive(invocation.command, invocation.options) ? namingCluster(context) : context
+      await act(withSettings(own, { ...(await commandConfigSettings(context, command)), ...settings }))
     })
   const program = addBrokerOptions(new Command('ottla'))
     .hook('preAction', (_, command) => {

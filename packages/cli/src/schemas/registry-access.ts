@@ -36,6 +36,7 @@ export const REGISTRY_ADVICE =
 export async function registryOf(context: CommandContext, options: RegistryOptions): Promise<RegistryAccess> {
   const { address, isAssumed } = await addressOf(context, options)
   const connection = new RegistryConnection(address)
+  context.onTarget?.('Registry', address.urls.join(','))
   // Apache Kafka closes the connection if it receives an HTTP request, so retrying that error is pointless.
   const canRetry = (error: unknown): boolean =>
     error instanceof SchemaRegistryError && (isAssumed ? error.code === 'failing' : error.isTemporary)

@@ -62,17 +62,19 @@ interface InMemory {
   readonly network: MemoryNetwork
   /** Interrupts the command. */
   readonly signal?: AbortSignal
+  /** Whether `text` includes the line in which a destructive command names its cluster. Default: false. */
+  readonly showsCluster?: boolean
 }
 
 /** Runs a command against the broker named `own` on an in-memory network. `text` contains both output streams. */
 export async function runInMemory(
-  { time, network, signal = new AbortController().signal }: InMemory,
+  { time, network, showsCluster = false, signal = new AbortController().signal }: InMemory,
   args: readonly string[],
   disk = new MemoryDisk(),
 ): Promise<{ code: number; text: string }> {
   let text = ''
   const write = (more: string | Uint8Array): null => {
-    text += String(more)
+    if (showsCluster || more !== 'Cluster: own:9092\n') text += String(more)
     return null
   }
   const ports = { network: network.join('operator'), clock: time, timers: time, random: seededRandom(1) }

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
+import type { Command } from 'commander'
+import { DESTRUCTIVE_COMMANDS } from './destructive-commands.ts'
+import { buildProgram, pathOf } from './program.ts'
+import { runInMemory } from './testing/cli-fixture.ts'
+
+test('a destructive command names its cluster once, above its confirmation', async () => {
+  await using broker = await BrokerFixture.start({
+    host: 'own',
+    settings: { 'advertised.listeners': 'PLAINTEXT://own:9092' },
+  })
+  const { time, network } = broker
+  const textOf = async (line: string): Promise<string> =>
+    (await runInMemory({ time, network, showsCluster: true }, line.split(' '))).text
+  assert.doesNotMatch(await textOf('topic create a b'), /own:9092/)
+  assert.equal(await textOf('topic delete a b'), 'Cluster: own:9092\nDeleted topic a\nDeleted topic b\n')
+  assert.match(await textOf('topic delete a'), /^ottla: Cannot delete/)
+})
+
+test('the list of destructive commands has each command that deletes, and no unknown one', () => {
+  const pathsOf = (command: Command): string[] => [pathOf(command), ...command.commands.flatMap(pathsOf)]
+  const paths = pathsOf(buildProgram(async () => {}))
+  const deleting = paths.filter((path) => /delete|remove|reset|unregister/.test(path))
+  assert.deepEqual(
+    deleting.filter((path) => !DESTRUCTIVE_COMMANDS.includes(path)),
+    [],
+  )
+  assert.deepEqual(
+    DESTRUCTIVE_COMMANDS.filter((path) => !paths.includes(path)),
+    [],
+  )
+})
