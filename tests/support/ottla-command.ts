@@ -51,6 +51,8 @@ export function ottlaAt(bootstrap: string | null): OttlaCommand {
         return null
       },
       writeError: (text) => {
+        // A destructive command names its cluster, whose address differs in each run.
+        if (/^(Cluster|Registry): \S+:\d+\S*\n$/.test(text)) return
         out.push(Buffer.from(text))
         onOutput(Buffer.concat(out).toString())
       },

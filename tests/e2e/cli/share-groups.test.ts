@@ -41,7 +41,13 @@ async function fixture() {
     assert.equal(group.type, 'share')
     return group.partitions.map((row: { committed: number; lag: number }) => [row.committed, row.lag])
   }
-  return { client, run, offsets, [Symbol.asyncDispose]: () => stack[Symbol.asyncDispose]() }
+  return {
+    bootstrap: broker.bootstrap,
+    client,
+    run,
+    offsets,
+    [Symbol.asyncDispose]: () => stack[Symbol.asyncDispose](),
+  }
 }
 
 test('a share group can be reset to the earliest offset, consumed from, and deleted', async () => {
@@ -57,7 +63,7 @@ test('a share group can be reset to the earliest offset, consumed from, and dele
   assert.deepEqual([code, text, error], [0, 'late\n', ''])
 
   const reset = await it.run('group', 'reset-offsets', 'work', '--topic', 't', '--to', 'earliest', '--execute')
-  assert.deepEqual([reset.code, reset.error], [0, ''])
+  assert.deepEqual([reset.code, reset.error], [0, `Cluster: ${it.bootstrap}\n`])
   assert.deepEqual(
     (await it.offsets()).map(([committed]: number[]) => committed),
     [0, 0],
@@ -71,7 +77,7 @@ test('a share group can be reset to the earliest offset, consumed from, and dele
   const [parted] = await deleteGroupOffsets(it.client, 'work', { partitions: [{ topic: 't', partition: 0 }] })
   assert.match(parted!.error!.message, /deleting offsets only for whole topics/)
   const forgotten = await it.run('group', 'delete-offsets', 'work', '--topic', 't')
-  assert.deepEqual([forgotten.code, forgotten.error], [0, ''])
+  assert.deepEqual([forgotten.code, forgotten.error], [0, `Cluster: ${it.bootstrap}\n`])
   assert.deepEqual(await it.offsets(), [])
   assert.equal((await it.run('group', 'delete', 'work')).text, 'Deleted group work\n')
 })

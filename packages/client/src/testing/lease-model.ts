@@ -4,7 +4,7 @@
  * handled, since the last replay if there was one.
  */
 import assert from 'node:assert/strict'
-import { type Random, seededRandom } from '@ottla/base'
+import { deferred, type Random, seededRandom } from '@ottla/base'
 import { StallingProcess } from '@ottla/base/testing/stalling-process.ts'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 import type { GroupConsumer } from '../consumer/group-consumer.ts'
@@ -196,13 +196,13 @@ export class LeaseModel {
     ]!
     const forMs = SESSION_MS - 5000 + random.below(random.below(2) === 0 ? 10_000 : 30_000)
     this.#slowMs = kind.startsWith('member') ? 0 : forMs - 2000 + random.below(4000)
-    const { host, process } = await new Promise<{ host: string; process: StallingProcess }>((resolve) => {
-      this.#stepsLeft = random.below(RECORD_COUNT)
-      this.#onWork = (member) => {
-        if (kind.startsWith('member')) member.process.stall(forMs)
-        resolve(member)
-      }
-    })
+    const begun = deferred<{ host: string; process: StallingProcess }>()
+    this.#stepsLeft = random.below(RECORD_COUNT)
+    this.#onWork = (member) => {
+      if (kind.startsWith('member')) member.process.stall(forMs)
+      begun.resolve(member)
+    }
+    const { host, process } = await begun.promise
     this.#events.push(`${kind} stalls for ${forMs} ms at ${host}, with a step of ${this.#slowMs} ms`)
     if (kind === 'broker') return await stallBroker(forMs)
     if (kind === 'network') network.cut('broker', host)
