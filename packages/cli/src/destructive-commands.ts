@@ -23,8 +23,13 @@ export const DESTRUCTIVE_COMMANDS: readonly string[] = [
   'user remove',
 ]
 
-export function isDestructive(command: string, options: { readonly prune?: unknown }): boolean {
-  return DESTRUCTIVE_COMMANDS.includes(command) || (command === 'apply' && options.prune !== undefined)
+export function isDestructive(
+  command: string,
+  options: { readonly prune?: unknown; readonly remove?: unknown },
+): boolean {
+  if (command === 'apply') return options.prune !== undefined
+  if (command === 'broker strays') return options.remove === true
+  return DESTRUCTIVE_COMMANDS.includes(command)
 }
 
 /** Returns a context that prints the address of the first cluster or registry that it connects to, before its first output. */

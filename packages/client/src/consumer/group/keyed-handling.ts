@@ -28,6 +28,8 @@ export class KeyedHandling {
   readonly #callEnded = new Notifier()
   /** The calls that have just returned. They share one reading of the clock. */
   readonly #returned: HandlerCall[] = []
+  /** The turn of the latest call that has had to yield to the event loop. No further record is claimed before it. */
+  #turn: Promise<void> | null = null
 
   constructor(delivery: Delivery, options: KeyedHandlingOptions) {
     this.#delivery = delivery
@@ -55,6 +57,9 @@ export class KeyedHandling {
       if (!progress.claim(lease, record.offset)) continue
       this.#begin(record)
       if (this.#calls.size >= recordsMax) await this.#callEnded.wait()
+      const turn = this.#turn
+      this.#turn = null
+      if (turn !== null) await turn
     }
   }
 
@@ -77,7 +82,10 @@ export class KeyedHandling {
     if (before !== undefined) await before
     const { handlers, handler } = this.#options
     const turn = handlers.options.turn()
-    if (turn !== null) await turn
+    if (turn !== null) {
+      this.#turn = turn
+      await turn
+    }
     if ((key !== undefined && this.#failedKeys.has(key)) || !this.#delivery.isOpen) return
     const call = handlers.newCall(this.#delivery, record.offset)
     const caller = handlers.enter(call)
