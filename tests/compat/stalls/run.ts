@@ -1,7 +1,7 @@
 /**
  * Stalls real processes in ten ways, with Ottla's client, the adapter and kafkajs, and prints the table of docs/develop/stalls.md. The
- * warnings go to standard error. Fails if the client or the adapter loses, repeats or rejects more than kafkajs. Arguments select
- * rows by their numbers, from 1.
+ * warnings go to standard error. Fails if the client or the adapter loses, repeats or rejects more than kafkajs. Repeats
+ * after an expired session are right. Arguments select rows by their numbers, from 1.
  */
 import { mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -147,8 +147,9 @@ for (const [index, { recordCount, partitions = 1 }] of ways) {
 
 const table = await Promise.all(rows)
 console.log('| the process stalls | records | client | adapter | kafkajs |\n| --- | --- | --- | --- | --- |')
-for (const [row, [, { title, recordCount }]] of ways.entries()) {
+for (const [row, [, { title, recordCount, outlastsSession }]] of ways.entries()) {
   const [client, adapter, kafkajs] = table[row]!
   console.log(`| ${title} | ${recordCount} | ${table[row]!.map(cellOf).join(' | ')} |`)
-  if (isWorse(client!.faults, kafkajs!.faults) || isWorse(adapter!.faults, kafkajs!.faults)) process.exitCode = 1
+  const allowed = { ...kafkajs!.faults, ...(outlastsSession && { repeated: recordCount }) }
+  if (isWorse(client!.faults, allowed) || isWorse(adapter!.faults, allowed)) process.exitCode = 1
 }

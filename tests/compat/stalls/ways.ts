@@ -22,6 +22,8 @@ export interface Way {
   readonly recordCount: number
   /** The partitions are consumed concurrently. Default: 1. */
   readonly partitions?: number
+  /** Whether a member's session expires, after which its uncommitted records are delivered again. */
+  readonly outlastsSession?: true
   /** Runs right after the application has begun to connect. */
   whileConnecting?(): unknown
   /** Runs in the handler, right after its send. */
@@ -87,12 +89,14 @@ export const WAYS: readonly Way[] = [
   },
   {
     title: 'Breakpoint in a handler, 130 s',
+    outlastsSession: true,
     recordCount: 4,
     inHandler: ({ index }) => index === 1 && stopAtBreakpoint(),
   },
   { title: 'SIGSTOP, 20 s', recordCount: 4, inHandler: ({ index }) => index === 1 && freeze(SHORT_MS) },
   {
     title: 'SIGSTOP with a send in flight, 130 s',
+    outlastsSession: true,
     recordCount: 4,
     async inHandler({ index }) {
       if (index !== 1) return
@@ -102,6 +106,7 @@ export const WAYS: readonly Way[] = [
   },
   {
     title: 'Frozen function: 130 s after the last, unawaited send',
+    outlastsSession: true,
     recordCount: 4,
     inHandler: ({ index }) => index === 3 && process.nextTick(() => freeze(LONG_MS)),
   },

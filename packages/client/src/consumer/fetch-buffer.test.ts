@@ -94,6 +94,16 @@ test('merges consecutive batches of a partition, up to the record limit', () => 
   assert.deepEqual(drain(buffer).sort(), ['0:3', '1:0', '1:1', '2:0'])
 })
 
+test('merging within a turn leaves the batches that arrived later to the next turn', () => {
+  const buffer = new FetchBuffer()
+  push(buffer, [batch(0, 0), batch(0, 1), batch(1, 0)])
+  const first = buffer.shift()!
+  push(buffer, [batch(0, 2)])
+  assert.deepEqual(buffer.takeMore(first, 500, { isWithinTurn: true }).map(nameOf), ['0:1'])
+  buffer.release(first.position!)
+  assert.deepEqual(drain(buffer), ['1:0', '0:2'])
+})
+
 test('does not merge large batches', () => {
   const buffer = new FetchBuffer()
   push(

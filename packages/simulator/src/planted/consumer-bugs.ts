@@ -69,6 +69,12 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
     edits: [{ file: `${GROUP}/session-lease.ts`, from: 'this.#endMs = endMs', to: 'this.#endMs = endMs + 1e9' }],
   },
   {
+    name: 'late-work-counts',
+    focus: 'packages/client/src/consumer/late-work.test.ts',
+    what: 'A handler that returns early because its session may have expired has its record committed',
+    edits: [{ file: `${GROUP}/delivery.ts`, from: 'if (!this.hasExpired ||', to: 'if (true ||' }],
+  },
+  {
     name: 'keys-ignore-interrupt',
     focus,
     what: 'A record that is queued behind its key is still handled after a stop, or after a pause has skipped an earlier record',

@@ -39,3 +39,24 @@ for (const kind of ['plain', 'async'] as const) {
       )
     }))
 }
+
+test('a process that loses the CPU briefly, as under a limit, goes on processing while it commits', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const { time, network } = fixture.broker
+    network.delay('app', 'broker', () => 100)
+    const process = new StallingProcess(time, network.join('app'))
+    const ports = { network: process.network, clock: process, timers: process, random: seededRandom(2) }
+    await using client = await openClient({ bootstrap: 'broker:9092', ports })
+    await using producer = new Producer(fixture.client)
+    await producer.sendBatch(WORDS.name, Array(5).fill({ partition: 0, key: 'a', value: 'a' }))
+    const beganMs: number[] = []
+    const render = (word: string): string => {
+      beganMs.push(process.monotonicMs())
+      process.stall(120)
+      return word
+    }
+    const app = new StreamsApp({ id: 'app' })
+    app.stream(WORDS).map(render).to(COUNTS)
+    await app.run({ ...fixture.options(), kafka: { client: async () => client }, until: 'end' })
+    assert.ok(beganMs.length === 5 && beganMs[4]! - beganMs[0]! < 500, `${beganMs}`)
+  }))
