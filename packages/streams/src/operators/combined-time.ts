@@ -30,8 +30,10 @@ export const STORED_STEPS_MAX = 16
 export class CombinedTime {
   /** The highest event time of any input, by the wall-clock time at which it was reached. Both fields ascend. */
   #history: { readMs: number; watermarkMs: number }[]
-  /** Whether the history is as it was stored, possibly by an instance whose clock was ahead. */
-  #isRestored = true
+  /** The wall-clock time of the last call. */
+  #readMs = -Infinity
+  /** The latest time of the samples that were dropped because they came from a clock that was ahead, here or on another instance. */
+  #aheadUntilMs = -Infinity
 
   constructor(stored: readonly Sample[] = []) {
     this.#history = stored.map(([readMs, watermarkMs]) => ({ readMs, watermarkMs }))
@@ -69,7 +71,9 @@ export class CombinedTime {
 
   /** The highest event time that any input is known to have reached by a wall-clock time. */
   reachedBy(wallMs: number): number {
-    return this.#lastBy(wallMs)?.watermarkMs ?? -Infinity
+    // A confirmation by the clock that was ahead would seem to be later than the records that were read after it.
+    const isOfOldClock = this.#readMs < this.#aheadUntilMs && wallMs > this.#readMs && wallMs !== Infinity
+    return isOfOldClock ? -Infinity : (this.#lastBy(wallMs)?.watermarkMs ?? -Infinity)
   }
 
   #lastBy(wallMs: number): { readMs: number; watermarkMs: number } | undefined {
@@ -79,10 +83,11 @@ export class CombinedTime {
   }
 
   #record(watermarkMs: number, readMs: number): void {
-    if (this.#isRestored && watermarkMs !== -Infinity) {
-      this.#isRestored = false
-      this.#history = this.#history.filter((sample) => sample.readMs <= Math.ceil(readMs))
-    }
+    if (watermarkMs === -Infinity) return
+    this.#readMs = readMs
+    // After the clock was set back, these samples would hold the watermark until it has caught up. Their event time counts as read now.
+    while ((this.#history.at(-1)?.readMs ?? -Infinity) > Math.ceil(readMs))
+      this.#aheadUntilMs = Math.max(this.#aheadUntilMs, this.#history.pop()!.readMs)
     const last = this.#history.at(-1)
     if (watermarkMs <= (last?.watermarkMs ?? -Infinity)) return
     if (last !== undefined && Math.ceil(readMs / SAMPLE_MS) <= Math.ceil(last.readMs / SAMPLE_MS)) {

@@ -119,6 +119,35 @@ test('an idle input trails the others by about partitionWait, however long that 
   }
 })
 
+test('after the clock was set back, the wait for an idle input starts again, and no earlier confirmation ends it', () => {
+  const [waitMs, aheadMs] = [30_000, YEAR_MS]
+  const combined = new CombinedTime()
+  const watermarkAt = (nowMs: number, idleAsOfMs: number) => {
+    const active = { watermarkMs: 500, idleAsOfMs: null }
+    return combined.of([active, { watermarkMs: 100, idleAsOfMs }], nowMs).watermarkMs
+  }
+  const staleMs = aheadMs - waitMs
+  assert.deepEqual(
+    [watermarkAt(aheadMs, staleMs), watermarkAt(0, staleMs), watermarkAt(waitMs - 1, -1), watermarkAt(waitMs, 0)],
+    [100, 100, 100, 500],
+  )
+})
+
+test('windows close although the clock is set back just after their last records', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const { time } = fixture.broker
+    await using _running = await windowed().app.start(fixture.options())
+    await using producer = new Producer(fixture.client)
+    await producer.sendBatch(WORDS.name, [...at(0, 100), ...at(1, 200)])
+    await time.sleep(2000)
+    await producer.sendBatch(WORDS.name, [...at(0, 1100), ...at(1, 1200)])
+    await time.sleep(400)
+    assert.deepEqual(await fixture.output(), [], 'The number of partitions has not been confirmed yet')
+    time.jumpWall(-600_000)
+    await time.sleep(5000)
+    assert.deepEqual(await fixture.output(), ['all=2'])
+  }))
+
 test('after a pause, one input may deliver its backlog up to partitionWait after another', async () => {
   const app = new StreamsApp({ id: 'app', partitionWait: '30s' })
   const merged = app.stream(LEFT).merge(app.stream(RIGHT))

@@ -279,10 +279,10 @@ export class RepartitionInput extends Input {
   }
 
   tick(nowMs: number): void {
-    if (this.#nowMs === -Infinity) {
-      const storedMs = Math.min(this.#state.trustsIdleFromMs, nowMs + this.idleMs)
-      this.#state.trustsIdleFromMs = Math.max(storedMs, nowMs + this.reconnectMs)
-    }
+    const state = this.#state
+    // A wait that ends later than this was begun by a clock that was ahead.
+    state.trustsIdleFromMs = Math.min(state.trustsIdleFromMs, nowMs + this.idleMs)
+    if (this.#nowMs === -Infinity) state.trustsIdleFromMs = Math.max(state.trustsIdleFromMs, nowMs + this.reconnectMs)
     this.#nowMs = nowMs
     this.#advance()
   }

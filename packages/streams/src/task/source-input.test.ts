@@ -119,6 +119,12 @@ const CASES: readonly (readonly [string, Setup, (source: Source) => unknown, rea
     ['time 500', 'record 500 at 500', 'record 300 at 500', 'record 500 at 500', 'time 501', 'record 501 at 501'],
   ],
   [
+    'a clock that is set back restarts the waits, and does not prolong them',
+    {},
+    (s) => s.process(500).tick(0, -60_000, -55_000),
+    ['time 500 idle 40000'],
+  ],
+  [
     'the watermark is restored with the offset',
     { metadata: 'ottla-time:450' },
     (s) => s.process(300),

@@ -66,8 +66,8 @@ export class SourceInput extends Input {
    * must not keep the input from becoming idle.
    */
   #hadData = true
-  /** The wall-clock time before which the input is not idle, because of a start or an outage. Null until the first `tick`. */
-  #reconnectedMs: number | null = null
+  /** The wall-clock time before which the input is not idle, because of a start or an outage. */
+  #reconnectedMs = Infinity
   /** The wall-clock time at which the input becomes idle, or up to which elapsed time has been added to the watermark. */
   #clockFromMs = Infinity
   /** Whether the decoded record is far in the future. */
@@ -195,7 +195,9 @@ export class SourceInput extends Input {
   /** The wall-clock time up to which the partition is known to have no further records, or −Infinity if it may have some. */
   #confirmedAt(nowMs: number): number {
     if (this.scope.context.stopsAtMs !== null) return this.state === 'ended' && !this.isBlocked ? nowMs : -Infinity
-    if (this.#reconnectedMs === null || this.state !== 'caught-up') this.#reconnectedMs = nowMs + this.reconnectMs
+    // The minimum ends the wait in time if the clock is set back.
+    const earlierMs = this.state === 'caught-up' ? this.#reconnectedMs : Infinity
+    this.#reconnectedMs = Math.min(earlierMs, nowMs + this.reconnectMs)
     // After a pause of the process, the input appears idle until a fetch returns the records that have arrived meanwhile. The confirmed
     // time is rounded down, so that all idle inputs advance in the same commit.
     const confirmedMs = Math.min(nowMs, Math.floor(this.confirmedMs / this.#stepMs) * this.#stepMs)
