@@ -9,7 +9,7 @@ import { groupTombstone } from './group-records.ts'
 import type { AnyGroup } from './groups-by-id.ts'
 import { GroupOffsets } from './offsets-of-groups.ts'
 import { CHECK_INTERVAL_MS, GroupMachineFixture, WEEK_MS } from './testing/group-machine-fixture.ts'
-import { decoded, imageWith, START_MS } from './testing/transcript.ts'
+import { decoded, imageWith, START_MS, topicIdOf } from './testing/transcript.ts'
 
 /** One check interval before the one-week offset retention period ends. */
 const BEFORE_A_WEEK_MS = WEEK_MS - CHECK_INTERVAL_MS
@@ -318,6 +318,28 @@ test('a transaction commits offsets of a recreated topic only after the old ones
   fixture.transcript.run(removal)
   fixture.transcript.advance(0)
   fixture.commitInTransaction(70)
+})
+
+test('a new coordinator removes the offsets of topics that were deleted before it, and no others', () => {
+  const fixture = new GroupMachineFixture(imageWith({ gone: 2, t: 2, u: 1 }))
+  const stored = () => ['g', 'h'].map((group) => fixture.fetch({ group }))
+  for (const group of ['g', 'h']) {
+    fixture.commit({ group, topic: 'gone', topicId: topicIdOf('gone') })
+    fixture.commit({ group, topic: 'gone', partition: 1 })
+    fixture.commit({ group, topic: 't', topicId: topicIdOf('the first t') })
+    fixture.commit({ group, topic: 'u', topicId: topicIdOf('u') })
+    fixture.commit({ group, topic: 'without an id' })
+  }
+  fixture.commit({ topic: 't', partition: 1, topicId: topicIdOf('t') })
+  fixture.environment.currentImage = imageWith({ t: 2, u: 1 })
+  fixture.restart()
+  const left = [
+    ['t-1=5', 'u-0=5', 'without an id-0=5'],
+    ['u-0=5', 'without an id-0=5'],
+  ]
+  assert.deepEqual(stored(), left)
+  fixture.transcript.advance(0)
+  assert.deepEqual([stored(), fixture.machine.offsetCount], [left, 5])
 })
 
 test('retries offset expiration in the next cleanup pass if appending the tombstones fails', () => {

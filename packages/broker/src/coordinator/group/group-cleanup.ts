@@ -3,7 +3,7 @@
  * that neither an event loop turn nor a batch grows with the number of groups. This file also tracks what remains to be checked.
  */
 import type { DeletionTime } from '@ottla/base/time'
-import type { ImageChange } from '@ottla/metadata'
+import type { ImageChange, MetadataImage } from '@ottla/metadata'
 import { type CoordinatorRecord, type Step, step, type TimerStart, together } from '../runtime/state-machine.ts'
 import { STEP_BYTES_MAX, STEP_RECORDS_MAX } from '../runtime/step-records.ts'
 import type { AnyGroup } from './groups-by-id.ts'
@@ -40,7 +40,12 @@ export class Cleanup {
     this.#options = options
   }
 
-  /** Schedules the next cleanup pass. Must be called once, when the state machine is loaded; after that, each pass schedules the next. */
+  /** Must be called once, when the state machine is loaded. Resumes the removal of deleted topics' offsets, and schedules the first pass. */
+  loaded(image: MetadataImage): Step {
+    return together([this.nextPass(), this.#options.offsets.loaded(image) ? this.#beginTopicsPass(0) : step()])
+  }
+
+  /** Schedules the next cleanup pass. Each pass schedules the next. */
   nextPass(): Step {
     return step({ timers: [this.#expiryTimer(this.#options.checkIntervalMs(), (nowMs) => this.#beginPass(nowMs))] })
   }

@@ -177,7 +177,8 @@ export class GroupMachine implements Machine {
   loaded(nowMs: number): Step {
     this.#groups.uncommitted.takeOver()
     this.#offsets.uncommitted.takeOver()
-    return together([...this.#groups.all.values().map((group) => group.loaded(nowMs)), this.#cleanup.nextPass()])
+    const cleanup = this.#cleanup.loaded(this.#environment.image())
+    return together([...this.#groups.all.values().map((group) => group.loaded(nowMs)), cleanup])
   }
 
   unloaded(): Step {

@@ -9,7 +9,7 @@
 
 import { assert } from '@ottla/base'
 import { type DeletionTime, deletionMsOf } from '@ottla/base/time'
-import { type Uuid, ZERO_UUID } from '@ottla/metadata'
+import { type MetadataImage, type Uuid, ZERO_UUID } from '@ottla/metadata'
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import type { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
@@ -70,6 +70,8 @@ export class GroupOffsets {
    * number: offsets with that number or a higher one belong to a newer topic of the same name.
    */
   readonly #deletedTopics = new Map<string, number>()
+  /** While the log is being loaded: the name of each topic id, and the sequence number that follows its last commit. */
+  #loadedTopics: Map<Uuid, { readonly name: string; readonly sequence: number }> | null = new Map()
   /** The previous values of offsets whose records are not committed yet, keyed by group id. */
   readonly #uncommitted = new Uncommitted<OffsetsBefore>()
   readonly uncommitted: Pick<Uncommitted<OffsetsBefore>, 'committed' | 'takeOver'> = this.#uncommitted
@@ -92,6 +94,20 @@ export class GroupOffsets {
   /** Marks the topic's present offsets for removal. */
   topicDeleted(name: string): void {
     this.#deletedTopics.set(name, this.#sequence)
+  }
+
+  /**
+   * Called when the log has been loaded. Marks the offsets of the topics that were deleted while no coordinator was running, or whose
+   * removal was interrupted, and returns whether there are any. An offset without a topic id proves no deletion.
+   */
+  loaded({ topicsById, topicsByName }: Pick<MetadataImage, 'topicsById' | 'topicsByName'>): boolean {
+    for (const [id, { name, sequence }] of this.#loadedTopics ?? []) {
+      if (id === ZERO_UUID || topicsById.has(id) || !this.hasTopic(name)) continue
+      const end = topicsByName.has(name) ? sequence : this.#sequence
+      this.#deletedTopics.set(name, Math.max(end, this.#deletedTopics.get(name) ?? 0))
+    }
+    this.#loadedTopics = null
+    return this.#deletedTopics.size > 0
   }
 
   /** Whether offsets of a deleted topic with this name are still being removed. */
@@ -139,6 +155,7 @@ export class GroupOffsets {
       expireTimestampMs: value.expireTimestamp,
       sequence: this.#sequence++,
     })
+    this.#loadedTopics?.set(value.topicId, { name: topic, sequence: this.#sequence })
   }
 
   endTransaction({ producerId, outcome, endOffset }: TransactionEnd): void {
