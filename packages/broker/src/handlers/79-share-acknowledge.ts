@@ -11,7 +11,7 @@ import { type Handler, neverLogged, type RequestContext, type ServedApi, serve }
 import { acknowledgeAll } from './share/acknowledgements.ts'
 import { NO_LEADER, rejectionOf, replyOf } from './share/share-requests.ts'
 
-type Parts = Pick<BrokerParts, 'image' | 'shareDelivery'>
+type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'shareDelivery'>
 type Response = ResponseInputOf<typeof ShareAcknowledge>
 
 export function shareAcknowledge(parts: Parts): ServedApi<typeof ShareAcknowledge> {

@@ -20,6 +20,8 @@ import type { SharePartition, ShareRead } from './share-partition.ts'
 const GRANT_DIVISOR = 4
 /** A read covers this many offsets beyond the consumer's record limit, because some offsets may be delayed or have no record. */
 const READ_AHEAD_OFFSETS = 1_000
+/** Delays the error of a broker that cannot name the new leader, because Java's consumer retries without a backoff. */
+const UNKNOWN_LEADER_WAIT_MS = 250
 
 export interface ShareFetchRequest {
   readonly memberId: string
@@ -144,7 +146,7 @@ export class ShareFetchOperation {
   async #attempt(): Promise<ShareFetchResult[] | null> {
     const started = this.#beginReads()
     try {
-      if (started.length === 0) return this.#errors().length === this.#request.partitions.length ? [] : null
+      if (started.length === 0) return this.#withoutRecords()
       const found = await this.#readAll(started)
       const foundBytes = found.reduce((sum, { lease }) => sum + lease.bytes, 0)
       if (this.#request.closed.aborted || this.#isReleased) return this.#drop()
@@ -156,6 +158,15 @@ export class ShareFetchOperation {
     } finally {
       for (const { from } of started) from.endRead()
     }
+  }
+
+  /** Ends the fetch early if none of its partitions can have records. */
+  #withoutRecords(): [] | null {
+    const { partitions } = this.#request
+    if (this.#errors().length < partitions.length) return null
+    if (!partitions.some(needsNewLeader)) return []
+    this.#deadlineMs = Math.min(this.#deadlineMs, this.#beganMs + UNKNOWN_LEADER_WAIT_MS)
+    return null
   }
 
   #beginReads(): StartedRead[] {
@@ -293,7 +304,11 @@ async function readFrom({ from, offset, maxOffset }: StartedRead, limits: Omit<R
 }
 
 /** Returns the error that prevents this broker from acquiring records from the partition, or null. */
-function acquireError({ error, partition }: SharePartition): ErrorName | null {
-  // Reject the fetch if another broker may have become the leader, because that leader may deliver the same records.
-  return error ?? (partition.leaderRole?.mayHaveNewLeader === true ? 'NOT_LEADER_OR_FOLLOWER' : null)
+function acquireError(from: SharePartition): ErrorName | null {
+  return from.error ?? (needsNewLeader(from) ? 'NOT_LEADER_OR_FOLLOWER' : null)
+}
+
+/** A share consumer has no position, and takes whatever becomes available. So it is served like a consumer at the high watermark. */
+function needsNewLeader({ partition }: SharePartition): boolean {
+  return partition.leaderRole?.servesConsumerAt(partition.highWatermark) === false
 }

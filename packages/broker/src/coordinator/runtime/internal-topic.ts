@@ -73,8 +73,8 @@ export class InternalTopic {
     const { brokerId, partitions } = this.#options
     const topicId = this.image?.id
     if (topicId === undefined || partition?.leader !== brokerId) return partition
-    const mayHaveNewLeader = partitions.find(topicId, partition.index)?.leaderRole?.mayHaveNewLeader === true
-    return mayHaveNewLeader || partitions.isOffline(topicId, partition.index) ? undefined : partition
+    const isAbandoned = partitions.find(topicId, partition.index)?.leaderRole?.isAbandoned === true
+    return isAbandoned || partitions.isOffline(topicId, partition.index) ? undefined : partition
   }
 
   async #make(): Promise<void> {

@@ -467,9 +467,9 @@ export class FetchOperation implements PartitionFetch {
   #hintLeaders(included: readonly PartitionResult[], response: Draft<FetchResponse>): void {
     const { context } = this.request
     if (context.apiVersion < ENDPOINTS_FROM) return
-    const hints = new LeaderHints(this.parts.image(), context.listener)
-    for (const { target, partition, response: entry } of included) {
-      if (!ERRORS_WITH_LEADER.has(entry.errorCode) || partition?.leaderRole?.isAbandoned === true) continue
+    const hints = new LeaderHints(this.parts, context.listener)
+    for (const { target, response: entry } of included) {
+      if (!ERRORS_WITH_LEADER.has(entry.errorCode)) continue
       const leader = hints.of(target.requested.topicId, entry.partitionIndex)
       if (leader !== undefined) entry.currentLeader = leader
     }

@@ -174,9 +174,7 @@ function resultWithoutRead(
   if (rejection) return failedResult(target, partition, rejection)
   const nearer = preferredReplica(fetch, partition, requested)
   if (nearer !== null) return redirected(fetch, target, partition, nearer)
-  // A new leader may already exist, in which case only that leader has the authoritative log beyond this broker's high watermark.
-  const mayHaveNewLeader = !fetch.isFollower && partition.leaderRole?.mayHaveNewLeader === true
-  if (mayHaveNewLeader && !isServedWithoutSession(partition, requested))
+  if (!fetch.isFollower && needsNewLeader(partition, requested))
     return failedResult(target, partition, 'NOT_LEADER_OR_FOLLOWER')
   const diverging = divergence(partition, requested)
   if (diverging && partition.isLeader)
@@ -265,16 +263,12 @@ function redirected(
   return { ...result, response: { ...result.response, preferredReadReplica, abortedTransactions: null } }
 }
 
-/**
- * Whether a leader whose session has expired may serve this consumer. This is allowed if the next record is committed on this broker and
- * the log has not diverged from the consumer's position. A consumer at the high watermark may long-poll on this broker as long as all
- * in-sync followers are still fetching.
- */
-function isServedWithoutSession(partition: Partition, requested: FetchPartition): boolean {
-  const { highWatermark, leaderRole } = partition
-  const isCommitted =
-    leaderRole?.isAbandoned === true ? requested.fetchOffset < highWatermark : requested.fetchOffset <= highWatermark
-  return isCommitted && !isOutOfRange(partition, requested) && !divergence(partition, requested)
+/** Whether a leader whose session has expired must send this consumer away. It never makes a consumer truncate or reset its position. */
+function needsNewLeader(partition: Partition, requested: FetchPartition): boolean {
+  const { leaderRole } = partition
+  if (leaderRole?.mayHaveNewLeader !== true) return false
+  if (!leaderRole.servesConsumerAt(requested.fetchOffset)) return true
+  return isOutOfRange(partition, requested) || divergence(partition, requested) !== null
 }
 
 /** If the reader's history diverges from the log, returns the last common epoch and offset (KIP-320). */

@@ -1,5 +1,6 @@
 /** Returns the current leader of a partition, and its endpoint, to clients that contacted the wrong broker (KIP-951). */
 import { endpointOf, type MetadataImage, partitionOf, type Uuid } from '@ottla/metadata'
+import type { BrokerParts } from '../request/broker-parts.ts'
 
 export interface NodeEndpoint {
   nodeId: number
@@ -16,18 +17,21 @@ interface CurrentLeader {
 /** The leader hints for one response, taken from one image. */
 export class LeaderHints {
   readonly #image: MetadataImage
+  readonly #partitions: BrokerParts['partitions']
   readonly #listener: string
   readonly #leaders = new Set<number>()
 
-  constructor(image: MetadataImage, listener: string) {
-    this.#image = image
+  constructor(parts: Pick<BrokerParts, 'image' | 'partitions'>, listener: string) {
+    this.#image = parts.image()
+    this.#partitions = parts.partitions
     this.#listener = listener
   }
 
-  /** The leader of the partition; undefined if the image has no such partition. */
+  /** The leader of the partition; undefined if the image has no such partition, or still names this broker after its followers have left. */
   of(topicId: Uuid, index: number): CurrentLeader | undefined {
     const partition = partitionOf(this.#image, topicId, index)
-    if (partition === undefined) return undefined
+    if (partition === undefined || this.#partitions.find(topicId, index)?.leaderRole?.isAbandoned === true)
+      return undefined
     const { leader: leaderId, leaderEpoch } = partition
     this.#leaders.add(leaderId)
     return { leaderId, leaderEpoch }

@@ -114,15 +114,13 @@ export class PendingResponse {
 
   /** A producer that has contacted the wrong broker receives the current leader, if this broker knows it. */
   #hintLeaders(): void {
-    const { partitions } = this.#parts
     const image = this.#parts.image()
-    const hints = new LeaderHints(image, this.#context.listener)
+    const hints = new LeaderHints(this.#parts, this.#context.listener)
     for (const { name, topicId, partitionResponses } of this.draft.responses) {
       for (const entry of partitionResponses as readonly PartitionResponse[]) {
         if (entry.errorCode !== NOT_LEADER) continue
         const topic = resolveTopic(image, { name: name ?? '', topicId: topicId ?? '' }, usesTopicIds(this.#context))
         if (typeof topic === 'string') continue
-        if (partitions.find(topic.id, entry.index)?.leaderRole?.isAbandoned === true) continue
         const leader = hints.of(topic.id, entry.index)
         if (leader !== undefined) entry.currentLeader = leader
       }

@@ -57,11 +57,11 @@ interface Row {
 
 /** Groups the results by topic, and adds the leaders of partitions that other brokers lead. */
 export function replyOf<R extends Row>(
-  { image }: Pick<BrokerParts, 'image'>,
+  parts: Pick<BrokerParts, 'image' | 'partitions'>,
   { listener }: RequestContext,
   rows: readonly { readonly topicId: string; readonly row: Draft<R> }[],
 ) {
-  const hints = new LeaderHints(image(), listener)
+  const hints = new LeaderHints(parts, listener)
   const topics = new Map<string, Draft<R>[]>()
   for (const { topicId, row } of rows) {
     const leader = NOT_LEADER_ERRORS.has(row.errorCode) ? hints.of(topicId, row.partitionIndex) : undefined

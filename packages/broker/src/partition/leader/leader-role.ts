@@ -149,6 +149,16 @@ export class LeaderRole {
     return this.mayHaveNewLeader && !this.#term.isFollowed(this.#ports.clock.monotonicMs())
   }
 
+  /**
+   * Whether a consumer may read or wait at this offset. Committed records are the same on every leader. A consumer may wait for the next
+   * ones as long as all in-sync followers fetch from this broker, as they do while the metadata store is down. Only a new leader can
+   * judge an offset beyond the high watermark.
+   */
+  servesConsumerAt(offset: number): boolean {
+    const highWatermark = this.#highWatermark.offset
+    return offset < highWatermark || !(offset === highWatermark ? this.isAbandoned : this.mayHaveNewLeader)
+  }
+
   /** Whether this leader holds its lease, which rules out a failover to another replica. */
   get hasLease(): boolean {
     return this.#term.isAlone || this.#ports.session.isLive
