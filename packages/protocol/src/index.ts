@@ -37,6 +37,7 @@ export {
   errorName,
   errorWithoutStack,
   isErrorName,
+  isRetriable,
   ProtocolError,
 } from './errors.ts'
 export {

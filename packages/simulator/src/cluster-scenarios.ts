@@ -61,6 +61,13 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     loadCounts: [1, 2],
     favored: ['reassignment', 'leader-move', 'shutdown'],
   }),
+  scenario('new-topics', {
+    summary: 'idempotent producers that pipeline their batches, and do not wait for their topic',
+    favored: [...FAILOVERS, 'slow-fsync'],
+    always: ['eager-producers'],
+    loads: [],
+    loadCounts: [0],
+  }),
   scenario('journal', {
     summary: 'the journal under crashes and disk faults',
     hasJournal: true,

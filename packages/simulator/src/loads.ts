@@ -46,6 +46,7 @@ import {
 } from './topics.ts'
 import { Churn } from './workloads/churn.ts'
 import { CopyingGroup } from './workloads/copying-group.ts'
+import { EagerProducers } from './workloads/eager-producers.ts'
 import { ExpiringRecords } from './workloads/expiring-records.ts'
 import { Group } from './workloads/group.ts'
 import type { HeartbeatProtocol } from './workloads/heartbeat-protocols.ts'
@@ -80,6 +81,7 @@ export type LoadName =
   | 'minimums'
   | 'mixed-requests'
   | 'recreated-topic'
+  | 'eager-producers'
   | 'classic-group'
   | 'consumer-group'
   | 'upgraded-group'
@@ -169,6 +171,7 @@ export const LOADS: { readonly [name in LoadName]: Load } = {
     start: (stage) => new MixedRequests({ ...stage, client: stage.steady, topicPartition: OBSERVED_PARTITION }),
   },
   'recreated-topic': { start: (stage) => new RecreatedTopic({ ...stage, writer: stage.second }) },
+  'eager-producers': { start: (stage) => new EagerProducers({ ...stage, writer: stage.second }) },
   'classic-group': group('classic'),
   'consumer-group': group('consumer'),
   'upgraded-group': group('both'),

@@ -165,6 +165,6 @@ for (const isAlone of [false, true]) {
       cluster.disk(id).releaseSyncs()
       await time.untilTrue(() => !cluster.image.brokers.get(id)!.fenced, 2_000)
     }
-    assert.equal([...cluster.broker(id).partitions()][0]!.rules.maxMessageBytes, 5000)
+    assert.equal([...cluster.broker(id).partitions()][0]!.rules.append.maxMessageBytes, 5000)
   })
 }

@@ -95,7 +95,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ['this.#timer?.cancel → this.#timer.cancel', 'A timer is set whenever there are waiters.'],
     ],
   },
-  { path: `${PARTITION}/leader/rejected-batches.ts`, decides: ['fenced'], functions: ['add', 'isOvertakenBy'] },
+  { path: `${PARTITION}/leader/rejected-batches.ts`, decides: ['fenced'], functions: ['add', 'admit'] },
   {
     path: `${PARTITION}/partition-transactions.ts`,
     decides: ['fenced', 'acknowledged'],

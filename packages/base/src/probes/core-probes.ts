@@ -31,6 +31,7 @@ export const CORE_PROBES = {
     'transaction.markers-delivered',
   ],
   branches: [
+    'broker.log-opens-slowly',
     'controller.commit-outcome-unknown',
     'isr.request-delayed',
     'isr.request-timed-out',

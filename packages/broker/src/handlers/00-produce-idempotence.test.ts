@@ -79,16 +79,18 @@ test('a new producer epoch begins at sequence 0, and an old epoch is fenced', as
   assert.equal(await send(1, { epoch: 1 }), 'NONE 2')
 })
 
-test('accepts any first sequence number from an unknown producer', async () => {
+test('a log with records accepts any first sequence number from an unknown producer', async () => {
   await using opened = await open()
-  const { send } = opened
-  assert.equal(await send(41, { epoch: 3 }), 'NONE 0')
-  assert.equal(await send(42, { epoch: 3 }), 'NONE 1')
+  const { send, client } = opened
+  await produceOne(client, batchOf())
+  assert.equal(await send(41, { epoch: 3 }), 'NONE 1')
+  assert.equal(await send(42, { epoch: 3 }), 'NONE 2')
 })
 
 test('sequence numbers wrap around to 0, even inside a batch, and duplicates are still detected', async () => {
   await using opened = await open()
   const { send, client } = opened
+  assert.equal(await send(SEQUENCE_MAX - 1), 'NOT_ENOUGH_REPLICAS -1', 'An empty log asks for a retry first')
   assert.equal(await send(SEQUENCE_MAX - 1), 'NONE 0')
   assert.equal(await send(SEQUENCE_MAX, { count: 3 }), 'NONE 1')
   assert.equal(await send(SEQUENCE_MAX, { count: 3 }), 'NONE 1')
@@ -206,7 +208,7 @@ test('a new producer’s batches are not reordered if the leader is reelected wh
   partition.update({ ...image, leader: -1, leaderEpoch: image.leaderEpoch + 1 })
   partition.update({ ...image, leaderEpoch: image.leaderEpoch + 2 })
   lookups[1]!.resolve(null)
-  assert.deepEqual([await receive(), await receive()], ['KAFKA_STORAGE_ERROR -1', 'NOT_LEADER_OR_FOLLOWER -1'])
+  assert.deepEqual([await receive(), await receive()], ['KAFKA_STORAGE_ERROR -1', 'OUT_OF_ORDER_SEQUENCE_NUMBER -1'])
   isAvailable = true
   for (const sequence of [2, 0, 1]) send(sequence)
   const retried = [await receive(), await receive(), await receive()]

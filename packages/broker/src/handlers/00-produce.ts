@@ -12,16 +12,18 @@
  *   (produce/pending-partitions.ts);
  * - it is expensive to decompress, compress or validate, and is inspected in a worker thread (partition/leader/batch-inspector.ts);
  * - it may begin a transaction in its partition, which the transaction coordinator has to confirm (produce/transactional-batches.ts).
+ *
+ * Every failed batch is remembered, so that the producer's later batches cannot overtake its retry (partition/leader/rejected-batches.ts).
  */
 
 import { freeBuffer } from '@ottla/base'
 import { isAuditTopic, type TopicImage } from '@ottla/metadata'
-import { type ErrorName, errorMessage, type RequestOf } from '@ottla/protocol'
+import { type ErrorName, errorMessage, errorName, type RequestOf } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import type { InspectedCopy, RequestInspections } from '../partition/leader/batch-inspector.ts'
 import { type BatchRejection, checkProducedRecords, rejectBatch } from '../partition/leader/batch-validation.ts'
 import type { AppendRequest, AppendResult } from '../partition/leader/partition-requests.ts'
-import { sequenceOf } from '../partition/leader/rejected-batches.ts'
+import { type SentBatch, sentBatchOf } from '../partition/leader/rejected-batches.ts'
 import type { Partition } from '../partition/partition.ts'
 import { findPartition, missingTopic, resolveTopic, usesTopicIds } from './partitions/lookup.ts'
 import { holdsBatches, PendingPartitions, type RequestedPartition } from './produce/pending-partitions.ts'
@@ -96,6 +98,7 @@ type BatchOutcome = PartitionResponse | Promise<() => BatchOutcome>
 /** A postponed batch, whose entry belongs at `entries[position]`. */
 interface PostponedBatch {
   readonly outcome: BatchOutcome
+  readonly sent: SentBatch | null
   readonly entries: PartitionResponse[]
   readonly position: number
 }
@@ -134,12 +137,20 @@ function produceAll(operation: ProduceOperation): PostponedBatch[] {
       const { index, records } = partitionData[position]!
       const requested = { name, topicId, byId, index, acks: request.acks, records: records! }
       const outcome = produceBatch(operation, topic, requested)
-      if (outcome instanceof Promise) postponed.push({ outcome, entries, position })
-      else entries[position] = outcome
+      if (outcome instanceof Promise) postponed.push({ outcome, sent: sentOf(requested), entries, position })
+      else {
+        entries[position] = outcome
+        if (outcome.errorCode !== 0)
+          parts.partitions.rejectedBatches.add(sentOf(requested), errorName(outcome.errorCode))
+      }
     }
     return { name, topicId, partitionResponses: entries }
   })
   return postponed
+}
+
+function sentOf({ name, topicId, byId, index, records }: RequestedBatch): SentBatch | null {
+  return sentBatchOf({ buffer: records, at: 0 }, { topic: byId ? topicId : name, index })
 }
 
 /** Finds the batch's partition, and continues with the batch unless it must wait for that partition. */
@@ -182,12 +193,8 @@ function checkBatch(
   { leaderRole }: Partition,
   records: Buffer,
 ): ProducedBatch | Pick<BatchRejection, 'error' | 'message'> {
+  if (leaderRole?.isAbandoned === true) return rejectBatch('NOT_LEADER_OR_FOLLOWER')
   const batch = checkProducedRecords(records, { zstdAllowed: context.apiVersion >= ZSTD_FROM })
-  if (leaderRole?.isAbandoned === true) {
-    if (!('error' in batch))
-      leaderRole.appends.noteRejected(sequenceOf(batch.buffer, batch.at), 'NOT_LEADER_OR_FOLLOWER')
-    return rejectBatch('NOT_LEADER_OR_FOLLOWER')
-  }
   if ('error' in batch) return batch
   if (request.acks < -1 || request.acks > 1) return rejectBatch('INVALID_REQUIRED_ACKS')
   if (topic.internal && !mayWriteInternal(context, topic)) return rejectBatch('INVALID_TOPIC_EXCEPTION')
@@ -221,7 +228,7 @@ function append(operation: ProduceOperation, partition: Partition, batch: Checke
   const { buffer, at, end, inspection, guard } = batch
   const acks = request.acks as -1 | 0 | 1
   const timeoutMs = Math.max(request.timeoutMs, TIMEOUT_MS_MIN)
-  const waiter = new PendingBatch(response, partition)
+  const waiter = new PendingBatch(response, partition, batch)
   const result = partition.append({ buffer, at, end, acks, timeoutMs, waiter, inspection, guard })
   if (result.kind === 'storing') {
     operation.whenUploadsCaughtUp = result.whenWritable ?? operation.whenUploadsCaughtUp
@@ -262,15 +269,11 @@ function appendWhenInspected(
   partition: Partition,
   inspection: Promise<InspectedCopy>,
 ): BatchOutcome {
-  const { leaderRole, rules, batchHold } = partition
+  const { batchHold } = partition
   batchHold.admitted()
   const continued = inspection.then((inspected) => {
-    // Reject the batch if this broker was reelected during schema validation. The new leader state does not record which earlier batches
-    // were rejected, so this batch could overtake them.
-    const mayOvertake = rules.schemas !== undefined && partition.leaderRole !== leaderRole
-    const batch = mayOvertake ? { ...inspected, inspection: rejectBatch('NOT_LEADER_OR_FOLLOWER') } : inspected
     try {
-      const outcome = verifyAndAppend(operation, partition, batch)
+      const outcome = verifyAndAppend(operation, partition, inspected)
       return () => outcome
     } finally {
       operation.inspections.release(inspected)
@@ -291,7 +294,6 @@ function appendWhenVerified(operation: ProduceOperation, partition: Partition, f
   void verification.catch(() => {}).then(() => partition.batchHold.settled())
   return verification.then((verdict) => () => {
     const isRejected = typeof verdict === 'object' && 'error' in verdict
-    if (isRejected) partition.leaderRole?.appends.noteRejected(sequenceOf(copy, 0), verdict.error)
     const entry = isRejected
       ? failedEntry(partition.index, verdict.error, errorMessage(verdict.error))
       : append(operation, partition, { ...batch, buffer: copy, at: 0, end: copy.length, guard: verdict })
@@ -318,17 +320,18 @@ function entryWhenStored(waiter: PendingBatch, stored: Promise<AppendResult>): P
 }
 
 function respondAfterPostponed(operation: ProduceOperation, postponed: readonly PostponedBatch[]) {
-  const appended = appendPostponed(postponed)
+  const appended = appendPostponed(operation, postponed)
   // Read `whenUploadsCaughtUp` only afterwards, because appending the postponed batches may set it.
   operation.context.holdNext(appended.then(() => operation.whenUploadsCaughtUp))
   return appended.then(() => respond(operation))
 }
 
 /** Appends the postponed batches in request order. A batch may be postponed again, for example by its inspection after its partition. */
-async function appendPostponed(postponed: readonly PostponedBatch[]): Promise<void> {
-  for (let { outcome, entries, position } of postponed) {
+async function appendPostponed({ parts }: ProduceOperation, postponed: readonly PostponedBatch[]): Promise<void> {
+  for (let { outcome, sent, entries, position } of postponed) {
     while (outcome instanceof Promise) outcome = (await outcome)()
     entries[position] = outcome
+    if (outcome.errorCode !== 0) parts.partitions.rejectedBatches.add(sent, errorName(outcome.errorCode))
   }
 }
 

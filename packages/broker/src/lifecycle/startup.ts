@@ -223,6 +223,7 @@ function limitsOf(parts: Assembly): LimitUse[] {
     quotas.limit,
     controller.limit,
     parts.partitions.guardTable.limit,
+    parts.partitions.rejectedBatches.limit,
     ...tokenLimits(image()),
   ]
 }

@@ -9,6 +9,7 @@
 
 import type { Random } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
+import type { WithProbes } from '@ottla/base/probes'
 import { nextTurn } from '@ottla/base/time'
 import type { PartitionImage, TopicImage, Uuid } from '@ottla/metadata'
 import { type DelayedRemovals, fileNamesIn, type LogOptions, lostSegmentIn, segmentOffsetsIn } from '@ottla/storage'
@@ -68,7 +69,7 @@ type PortsOfLogs = Pick<
   | 'jobs'
 >
 
-export interface LogOpenerOptions extends PortsOfLogs {
+export interface LogOpenerOptions extends PortsOfLogs, WithProbes {
   readonly brokerId: number
   readonly random: Random
   readonly directories: readonly LogDirectory[]
@@ -105,6 +106,8 @@ export interface LogOpenerHost {
 
 /** The maximum number of concurrent log recoveries. Higher concurrency would only increase disk contention. */
 const OPENING_MAX = 32
+/** The simulator's delay of a log, which stands for the queue of a large topic. It exceeds the time that a batch waits for its log. */
+const SLOW_OPENING_MS = 1_200
 
 const LOST_REPLICA_REMEDY =
   'Its files were removed or damaged, and it will fetch the records from another replica that has them. Check the disk, unless the files were deleted by hand'
@@ -271,6 +274,8 @@ export class LogOpener implements AsyncDisposable {
     // Opening a small log never yields to the event loop. Without this wait, a topic with a thousand partitions would block the event loop
     // for a second.
     await nextTurn(this.#options.timers)
+    if (this.#isStarted && this.#options.probes?.buggify('broker.log-opens-slowly'))
+      await this.#options.timers.sleep(SLOW_OPENING_MS)
     await this.#open(replica, beforeMove).catch((error) => this.#notOpened(replica, error))
     this.#continue(replica)
   }

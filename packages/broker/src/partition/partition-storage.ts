@@ -70,8 +70,6 @@ export type IndirectAppends = (batch: ValidBatch, finish: (reference: Buffer | E
 
 /** A new leader is recovering while committed records may exist that its log lacks. It commits nothing and serves nobody meanwhile. */
 export interface LeaderRecovery {
-  /** Whether the leaders of this partition ever recover. */
-  readonly isPossible: boolean
   readonly isActive: boolean
   /** Whether the recovery began only a few seconds ago, so that it is likely to end soon. */
   readonly isBrief: boolean
@@ -81,7 +79,6 @@ export interface LeaderRecovery {
 
 /** The election alone determines which records are committed. */
 const NO_RECOVERY: LeaderRecovery = Object.freeze({
-  isPossible: false,
   isActive: false,
   isBrief: false,
   blocksRequest: () => false,

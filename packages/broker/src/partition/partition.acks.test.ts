@@ -29,7 +29,8 @@ test('a batch is acknowledged and visible after the write with acks=1, and after
 test('large batches are written without waiting for the end of the event loop iteration, and become visible one at a time', async () => {
   const one = await PartitionFixture.open()
   const { partition } = one
-  partition.configure({ ...partition.rules, maxMessageBytes: 3 * UNWRITTEN_BYTES_MAX }, partition.log.settings)
+  const append = { ...partition.rules.append, maxMessageBytes: 3 * UNWRITTEN_BYTES_MAX }
+  partition.configure({ ...partition.rules, append }, partition.log.settings)
   for (const acks of [1, 1, 0, 1] as const) {
     one.produce(acks, { valueBytes: UNWRITTEN_BYTES_MAX + 1 })
     await one.settle()

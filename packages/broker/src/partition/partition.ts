@@ -20,7 +20,6 @@ import { FetchWaiters } from './leader/fetch-waiters.ts'
 import { HighWatermark } from './leader/high-watermark.ts'
 import { isTrusted, type LeaderPorts, LeaderRole } from './leader/leader-role.ts'
 import type { AppendOutcome, AppendRequest } from './leader/partition-requests.ts'
-import { sequenceOf } from './leader/rejected-batches.ts'
 import { LogStart } from './log-start.ts'
 import type { DeletionGate } from './maintenance/deletion-gate.ts'
 import { PartitionReads } from './partition-reads.ts'
@@ -454,9 +453,7 @@ export class Partition implements FollowedPartition {
     const problem = appendError === 'KAFKA_STORAGE_ERROR' ? this.storage.appendProblem : null
     if (problem !== null) return rejectBatch('KAFKA_STORAGE_ERROR', problem)
     const result = appendError === null ? this.#leader!.appends.append(request) : rejectBatch(appendError)
-    if (result.kind === 'rejected')
-      this.#leader?.appends.noteRejected(sequenceOf(request.buffer, request.at), result.error, request.inspection)
-    else {
+    if (result.kind !== 'rejected') {
       this.traffic.inBytes += request.end - request.at
       this.traffic.requests++
     }

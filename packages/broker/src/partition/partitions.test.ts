@@ -41,10 +41,10 @@ test('applies changed topic settings to open partitions and to partitions that a
   one.publish([{ id: 'T', configs: { 'max.message.bytes': '11' } }])
   await one.until(one.partitions.opened())
   const partition = one.find('T')
-  assert.equal(partition.rules.maxMessageBytes, 11)
+  assert.equal(partition.rules.append.maxMessageBytes, 11)
   one.publish([{ id: 'T', configs: { 'max.message.bytes': '22', 'flush.messages': '3' } }])
   assert.equal(one.find('T'), partition, 'the log was not reopened')
-  assert.deepEqual([partition.rules.maxMessageBytes, partition.log.settings.flushMessages], [22, 3])
+  assert.deepEqual([partition.rules.append.maxMessageBytes, partition.log.settings.flushMessages], [22, 3])
 })
 
 test('applies changed broker settings to every partition, including a partition that is being opened', async () => {
@@ -54,10 +54,10 @@ test('applies changed broker settings to every partition, including a partition 
   one.config = brokerConfig({ 'message.max.bytes': '33' })
   one.publish([{ id: 'T' }], new Map())
   await one.until(one.partitions.opened())
-  assert.equal(one.find('T').rules.maxMessageBytes, 33)
+  assert.equal(one.find('T').rules.append.maxMessageBytes, 33)
   one.config = brokerConfig({ 'message.max.bytes': '44' })
   one.publish([{ id: 'T' }], new Map())
-  assert.equal(one.find('T').rules.maxMessageBytes, 44)
+  assert.equal(one.find('T').rules.append.maxMessageBytes, 44)
 })
 
 test('applies a changed producer.id.expiration.ms to open logs, whether their producer state is in memory or on disk', async () => {

@@ -13,6 +13,7 @@ import { emptyImage, type MetadataImage, type PartitionImage, type TopicImage } 
 import { DelayedRemovals, type LogDirectoryCheckpoints, type RememberedLog, stampOf } from '@ottla/storage'
 import { type Held, lowerCheckpoints, noteOffsets, topicAndIndexOf } from './held-partitions.ts'
 import { AppendEvents } from './leader/leader-appends.ts'
+import { RejectedBatches } from './leader/rejected-batches.ts'
 import { GuardTable } from './leader/transaction-guards.ts'
 import { LogOpener, type LogOpenerOptions, type Replica } from './log-opener.ts'
 import { DeletionGate } from './maintenance/deletion-gate.ts'
@@ -66,6 +67,7 @@ export class Partitions implements AsyncDisposable {
   readonly retention: LogRetention
   readonly appendEvents: AppendEvents
   readonly guardTable: GuardTable
+  readonly rejectedBatches: RejectedBatches
   readonly #deletionGate: DeletionGate
   readonly #replication: Replication
   readonly #ports: PartitionPorts
@@ -158,6 +160,7 @@ export class Partitions implements AsyncDisposable {
       failedLogs: () => failedLogs(this.#opener.offlineKeys(), this),
       isLost: (topicId, index) => this.isLost(topicId, index),
     })
+    this.rejectedBatches = new RejectedBatches(options.clock)
     this.#ports = {
       ...this.#replication.ports,
       brokerId: options.brokerId,
@@ -166,6 +169,7 @@ export class Partitions implements AsyncDisposable {
       probes: options.probes,
       appendEvents: this.appendEvents,
       guardTable: this.guardTable,
+      rejectedBatches: this.rejectedBatches,
       deletionGate: this.#deletionGate,
       lowerCheckpoints: (partition, offset) => lowerCheckpoints(this.#heldOf(partition), offset),
       advanceLogStart: async (partition, offset) => void (await this.#advanceLogStart(partition, offset)),
@@ -271,6 +275,8 @@ export class Partitions implements AsyncDisposable {
     const changed = LayeredMap.changedKeys(known, image.topicsById)
     if (image.isReloaded) this.#opener.metadataReloaded()
     for (const id of changed) this.#removeMissing(known.get(id), image.topicsById.get(id))
+    const deleted = [...changed].filter((id) => !image.topicsById.has(id))
+    this.rejectedBatches.forgetTopics(new Set(deleted.flatMap((id) => known.get(id)?.name ?? [])))
     for (const id of settingsChanged ? image.topicsById.keys() : changed) {
       const topic = image.topicsById.get(id)
       if (topic !== undefined) this.#update(topic, settingsChanged ? undefined : known.get(id))

@@ -7,12 +7,12 @@ const config = brokerConfig({ 'message.max.bytes': '5000', 'log.segment.bytes': 
 const topic = (configs: Record<string, string> = {}) => ({ configs: new Map(Object.entries(configs)) })
 
 test('topic settings override broker settings, which override the defaults', () => {
-  const plain = partitionRules(config, topic())
+  const plain = partitionRules(config, topic()).append
   assert.deepEqual(
     [plain.maxMessageBytes, plain.segmentBytes, plain.compacted, plain.timestampType, plain.compression],
     [5000, 2_000_000, false, 'CreateTime', 'producer'],
   )
-  const own = partitionRules(
+  const { append: own, minInSyncReplicas } = partitionRules(
     config,
     topic({
       'max.message.bytes': '99',
@@ -23,7 +23,7 @@ test('topic settings override broker settings, which override the defaults', () 
     }),
   )
   assert.deepEqual(
-    [own.maxMessageBytes, own.timestampType, own.minInSyncReplicas, own.timestampBeforeMaxMs, own.timestampAfterMaxMs],
+    [own.maxMessageBytes, own.timestampType, minInSyncReplicas, own.timestampBeforeMaxMs, own.timestampAfterMaxMs],
     [99, 'LogAppendTime', 2, 7, 8],
   )
 })
@@ -51,10 +51,10 @@ test('accepts every compression.type and applies its compression level', () => {
     ['zstd', 'zstd'],
   ]
   for (const [type, codec] of rows)
-    assert.equal(partitionRules(config, topic({ 'compression.type': type })).compression, codec)
+    assert.equal(partitionRules(config, topic({ 'compression.type': type })).append.compression, codec)
   const levels = { 'compression.gzip.level': '9', 'compression.zstd.level': '5', 'compression.lz4.level': '12' }
   const levelOf = (type: string) =>
-    partitionRules(config, topic({ 'compression.type': type, ...levels })).compressionLevel
+    partitionRules(config, topic({ 'compression.type': type, ...levels })).append.compressionLevel
   assert.deepEqual(['gzip', 'zstd', 'lz4', 'snappy', 'producer'].map(levelOf), [9, 5, undefined, undefined, undefined])
 })
 

@@ -11,6 +11,8 @@ import { type ThrottleRules, throttledReplicas } from './throttle/throttled-repl
 
 /** The topic settings that apply to a partition. The object is replaced when they change. */
 export interface PartitionRules extends LeaderRules {
+  /** Whether the log cleaner compacts the partition. */
+  readonly compacted: boolean
   readonly compaction: CompactionRules
   /** Whether DeleteRecords is allowed. It is rejected if the cleanup policy is exactly compact. */
   readonly deletable: boolean
@@ -38,18 +40,21 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
   const isMirror = topic.configs.has('mirror.link')
   const expires = config.deleted && config.retentionMs >= 0 && !agesByAppend(config)
   return {
-    maxMessageBytes: config.number('max.message.bytes'),
-    maxDecompressedMessageBytes: config.number('max.decompressed.message.bytes'),
-    segmentBytes: config.segmentBytes,
+    append: {
+      maxMessageBytes: config.number('max.message.bytes'),
+      maxDecompressedMessageBytes: config.number('max.decompressed.message.bytes'),
+      segmentBytes: config.segmentBytes,
+      compacted,
+      timestampType: config.text('message.timestamp.type') === 'LogAppendTime' ? 'LogAppendTime' : 'CreateTime',
+      timestampBeforeMaxMs: config.number('message.timestamp.before.max.ms'),
+      timestampAfterMaxMs: config.number('message.timestamp.after.max.ms'),
+      compression,
+      compressionLevel: levelOf(config, compression),
+      schemas: schemaRules(topic, config),
+      validatesChecksumOnly: validatesChecksumOnly(config),
+    },
     compacted,
     deletable: config.deleted || !compacted,
-    timestampType: config.text('message.timestamp.type') === 'LogAppendTime' ? 'LogAppendTime' : 'CreateTime',
-    timestampBeforeMaxMs: config.number('message.timestamp.before.max.ms'),
-    timestampAfterMaxMs: config.number('message.timestamp.after.max.ms'),
-    compression,
-    compressionLevel: levelOf(config, compression),
-    schemas: schemaRules(topic, config),
-    validatesChecksumOnly: validatesChecksumOnly(config),
     isMirror,
     expiresAfterMs: expires ? config.retentionMs : Number.POSITIVE_INFINITY,
     minInSyncReplicas: config.number('min.insync.replicas'),

@@ -19,6 +19,7 @@ import { fetch } from '../handlers/01-fetch.ts'
 import type { FetchResponse } from '../handlers/fetch/partition-result.ts'
 import { FetchSessions } from '../handlers/fetch-session/fetch-sessions.ts'
 import type { BrokerParts } from '../handlers/request/broker-parts.ts'
+import { RejectedBatches } from '../partition/leader/rejected-batches.ts'
 import type { Partition } from '../partition/partition.ts'
 import { ClientQuotas } from '../quotas/client-quotas.ts'
 import { contextOf } from './admin-fixture.ts'
@@ -123,6 +124,7 @@ export class FetchFixture {
       },
       findClosed: () => undefined,
       isOffline: () => false,
+      rejectedBatches: new RejectedBatches(time),
     }
     this.parts = {
       brokerId: 1,

@@ -3,6 +3,7 @@ import { NodeNetwork } from '@ottla/base/network'
 import type { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import type { BrokerSession } from '../cluster/membership/broker-session.ts'
 import { AppendEvents } from '../partition/leader/leader-appends.ts'
+import { RejectedBatches } from '../partition/leader/rejected-batches.ts'
 import { GuardTable } from '../partition/leader/transaction-guards.ts'
 import type { PartitionPorts } from '../partition/partition.ts'
 import type { ClusterPorts } from '../partition/replication/replication.ts'
@@ -43,6 +44,7 @@ export function aloneInCluster({ time, logger }: LogFixture): PartitionPorts {
     deletionGate: { permits: async () => true },
     appendEvents: new AppendEvents({ clock: time, logger }),
     guardTable: new GuardTable(),
+    rejectedBatches: new RejectedBatches(time),
     logStartMoved: unexpected,
     epochNeeded: unexpected,
     outOfSpace: unexpected,

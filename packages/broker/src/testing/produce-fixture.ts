@@ -6,6 +6,7 @@ import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import type { LeaderTransactions } from '../coordinator/transaction/leader-transactions.ts'
 import { produce } from '../handlers/00-produce.ts'
 import type { BrokerParts } from '../handlers/request/broker-parts.ts'
+import { RejectedBatches } from '../partition/leader/rejected-batches.ts'
 import type { Partition } from '../partition/partition.ts'
 import { call, type Denied } from './admin-fixture.ts'
 import { agreeingTransactions } from './agreeing-transactions.ts'
@@ -27,6 +28,7 @@ export interface ProduceParams extends Partial<Omit<RequestInputOf<typeof Produc
 export class ProduceFixture {
   readonly log = new LogFixture()
   leaderTransactions: LeaderTransactions = agreeingTransactions(this.log.time)
+  readonly #rejectedBatches = new RejectedBatches(this.log.time)
   readonly #partitions = new Map<string, Partition>()
   readonly #states = new Map<string, PartitionImage>()
   readonly #session = { epoch: 1, isLive: true, isExpired: false }
@@ -38,7 +40,12 @@ export class ProduceFixture {
     for (const [name, state] of Object.entries(states)) {
       const { topic, index } = parsed(name)
       const image = { ...LEADER, index, ...state }
-      const cluster = { ...aloneInCluster(log), session: fixture.#session, propose: () => {} }
+      const cluster = {
+        ...aloneInCluster(log),
+        rejectedBatches: fixture.#rejectedBatches,
+        session: fixture.#session,
+        propose: () => {},
+      }
       const identity = { topicId: TOPIC_IDS[topic]!, topicName: topic, directory: `/data/${name}` }
       const { partition } = await PartitionFixture.open({ ...identity, parts: log, image, cluster })
       fixture.#partitions.set(name, partition)
@@ -93,7 +100,12 @@ export class ProduceFixture {
     const { time } = this.log
     const find = (topicId: string, index: number) =>
       this.#partitions.values().find((partition) => partition.topicId === topicId && partition.index === index)
-    const partitions = { find, findClosed: () => undefined, isOffline: () => false }
+    const partitions = {
+      find,
+      findClosed: () => undefined,
+      isOffline: () => false,
+      rejectedBatches: this.#rejectedBatches,
+    }
     return produce({
       brokerId: 1,
       image: () => this.#image(),

@@ -13,6 +13,7 @@ import { KAFKAJS_BUGS } from './kafkajs-bugs.ts'
 import { LINK_BUGS } from './link-bugs.ts'
 import { MISTAKE_BUGS, TIME_OFF_BUGS } from './mistake-bugs.ts'
 import type { Edit, PlantedBug } from './plant.ts'
+import { PRODUCER_BUGS } from './producer-bugs.ts'
 import { QUEUE_BUGS } from './queue-bugs.ts'
 import { RANGE_BUGS } from './range-bugs.ts'
 import { SAFEGUARD_BUGS } from './safeguard-bugs.ts'
@@ -647,8 +648,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/handlers/00-produce.ts',
-        from: '    entries[position] = outcome\n  }',
-        to: '    entries[position] = { ...outcome }\n  }',
+        from: '(await outcome)()\n    entries[position] = outcome',
+        to: '(await outcome)()\n    entries[position] = { ...outcome }',
       },
     ],
   },
@@ -992,6 +993,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LINK_BUGS,
   ...MISTAKE_BUGS,
   ...TIME_OFF_BUGS,
+  ...PRODUCER_BUGS,
   ...QUEUE_BUGS,
   ...RANGE_BUGS,
   ...SAFEGUARD_BUGS,

@@ -97,11 +97,11 @@ test('a timer event is retried until the log accepts its records', async () => {
   }
   fixture.submit(() => step({ timers: [{ key: 't', afterMs: 100, fire }] }))
   const partition = fixture.partition()
-  const { maxMessageBytes } = partition.rules
-  partition.configure({ ...partition.rules, maxMessageBytes: 10 }, partition.log.settings)
+  const { rules } = partition
+  partition.configure({ ...rules, append: { ...rules.append, maxMessageBytes: 10 } }, partition.log.settings)
   await fixture.time.run(1700)
   assert.deepEqual([fired, textOf(fixture.machine())], [4, ''])
-  partition.configure({ ...partition.rules, maxMessageBytes }, partition.log.settings)
+  partition.configure(rules, partition.log.settings)
   await fixture.time.run(500)
   assert.deepEqual([fired, textOf(fixture.machine())], [5, 'a=fired'])
   await fixture.time.run(10_000)

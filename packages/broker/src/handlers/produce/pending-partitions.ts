@@ -4,12 +4,8 @@
  * producer with `acks=0` lose its records, and would cost any other producer a round trip and a backoff. This file limits the total size of
  * the waiting batches, and the wait time.
  *
- * Batches also wait for a new leader that is comparing its log with the object store. Otherwise the leader could reject a producer's first
- * in-flight batch and accept the second. The second batch would then overtake the first, or fail with a sequence error that is fatal for
- * librdkafka before 2.3.
- *
- * Finally, batches wait while a move switches the leader's log to another directory (partition/leader/batch-hold.ts), and before a
- * planned change of leader (partition/leader/transfer-hold.ts).
+ * Batches also wait for a new leader that is comparing its log with the object store, while a move switches the leader's log to another
+ * directory (partition/leader/batch-hold.ts), and before a planned change of leader (partition/leader/transfer-hold.ts).
  */
 
 import { withTimeout } from '@ottla/base/time'

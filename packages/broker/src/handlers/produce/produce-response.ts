@@ -5,7 +5,8 @@
 import { type Deferred, deferred } from '@ottla/base'
 import { type ErrorName, errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'
 import type { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import type { AppendResult, BatchWaiter } from '../../partition/leader/partition-requests.ts'
+import type { AppendRequest, AppendResult, BatchWaiter } from '../../partition/leader/partition-requests.ts'
+import { type SentBatch, sentBatchOf } from '../../partition/leader/rejected-batches.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { LeaderHints } from '../partitions/leader-hint.ts'
 import { resolveTopic, usesTopicIds } from '../partitions/lookup.ts'
@@ -67,6 +68,8 @@ export class PendingResponse {
     if (error !== null) {
       this.#failures ??= []
       this.#failures.push({ batch, error })
+      // The log may lose the batch, and its producer's state with it.
+      this.#parts.partitions.rejectedBatches.add(batch.sent, postAppendError(batch.partition, error))
     }
     if (--this.#pendingCount === 0) this.#done?.resolve(this.#complete())
   }
@@ -133,13 +136,15 @@ export class PendingResponse {
 /** Links a batch that is appended to a partition to its entry in the response. */
 export class PendingBatch implements BatchWaiter {
   readonly partition: Partition
+  readonly sent: SentBatch | null
   /** Null until the append has returned its result. */
   entry: PartitionResponse | null = null
   readonly #response: PendingResponse
 
-  constructor(response: PendingResponse, partition: Partition) {
+  constructor(response: PendingResponse, partition: Partition, batch: Pick<AppendRequest, 'buffer' | 'at'>) {
     this.#response = response
     this.partition = partition
+    this.sent = sentBatchOf(batch, { topic: partition.topicId, index: partition.index })
   }
 
   expect(): void {

@@ -83,7 +83,7 @@ export interface InspectedCopy extends Batch {
 
 /** The subset of the partition leader's interface that the inspector uses. */
 interface Leader {
-  readonly rules: AppendRules
+  readonly rules: { readonly append: AppendRules }
 }
 
 /** The client whose memory budget is charged for a request. */
@@ -253,7 +253,7 @@ export class RequestInspections {
    */
   inspect(batch: Batch, leader: Leader | null): Inspection | Promise<InspectedCopy> | null {
     if (leader === null) return null
-    const { rules } = leader
+    const rules = leader.rules.append
     if (this.#delayed?.has(leader) !== true) {
       const inspection = this.#inspector.inspectAtOnce(batch, rules)
       if (inspection !== null) return inspection
@@ -292,7 +292,7 @@ export class RequestInspections {
     const batches: InspectionInput['batches'][number][] = []
     for (let total = 0; total < JOB_BYTES_MAX && batches.length < this.#waiting.length; ) {
       const { bytes, rules } = this.#waiting[batches.length]!
-      batches.push({ bytes, rules: onlyAppendRules(rules) })
+      batches.push({ bytes, rules })
       total += bytes.length
     }
     const result = await this.#inspector.runJob({
@@ -322,21 +322,4 @@ function expectedBytes({ buffer, at, end }: Batch): number {
   const isGzip = codecOf(compressionOf(batchAttributes(buffer, at))) === 'gzip'
   // The last four bytes of a gzip stream hold the uncompressed size.
   return Math.max(end - at, isGzip ? buffer.readUInt32LE(end - 4) : 0)
-}
-
-/** Returns only the fields of a partition's rules that the worker needs, so that the other fields are not copied to the worker thread. */
-function onlyAppendRules(rules: AppendRules): AppendRules {
-  return {
-    maxMessageBytes: rules.maxMessageBytes,
-    maxDecompressedMessageBytes: rules.maxDecompressedMessageBytes,
-    segmentBytes: rules.segmentBytes,
-    compacted: rules.compacted,
-    timestampType: rules.timestampType,
-    timestampBeforeMaxMs: rules.timestampBeforeMaxMs,
-    timestampAfterMaxMs: rules.timestampAfterMaxMs,
-    compression: rules.compression,
-    compressionLevel: rules.compressionLevel,
-    schemas: rules.schemas,
-    validatesChecksumOnly: rules.validatesChecksumOnly,
-  }
 }

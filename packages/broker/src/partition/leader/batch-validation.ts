@@ -70,6 +70,7 @@ const RECORD_ERRORS_MAX = 100
 const RENUMBERING_STEPS_PER_BYTE = 5
 const NO_TIMESTAMP = -1
 
+/** The rules for the content of a batch. They must be plain data, because the worker thread gets a copy. */
 export interface AppendRules {
   readonly maxMessageBytes: number
   /** The size limit for each record of a compressed batch. */

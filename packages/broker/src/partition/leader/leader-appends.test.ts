@@ -11,10 +11,9 @@ import { disklessAppends } from '../remote/diskless-appends.ts'
 import type { DisklessRecords } from '../remote/diskless-records.ts'
 import type { DiskReserve } from '../storage/disk-reserve.ts'
 import { partitionRules } from '../topic-rules.ts'
-import { rejectBatch } from './batch-validation.ts'
 import { AppendEvents, LeaderAppends, type LeaderRules } from './leader-appends.ts'
 import type { Acks, AppendOutcome, AppendRequest, TransactionMarker } from './partition-requests.ts'
-import { sequenceOf } from './rejected-batches.ts'
+import { RejectedBatches, sentBatchOf } from './rejected-batches.ts'
 import { GuardTable } from './transaction-guards.ts'
 
 const RULES = partitionRules(brokerConfig(), { configs: new Map() })
@@ -28,14 +27,13 @@ const summary = (result: AppendOutcome) =>
 
 interface Surroundings extends WithProbes {
   readonly reserve?: DiskReserve | null
-  readonly isTiered?: boolean
 }
 
 /** The leader of epoch 4, whose log has two records. `events` lists what the appends report. */
 async function leading(
   rules: Partial<LeaderRules> = {},
   diskless: DisklessRecords | null = null,
-  { probes, reserve = null, isTiered = false }: Surroundings = {},
+  { probes, reserve = null }: Surroundings = {},
 ) {
   const parts = new LogFixture({ settings: { segmentBytes: 10_000 } })
   const log = await parts.finished(parts.open())
@@ -51,24 +49,23 @@ async function leading(
     appended: ({ acks }: { acks: Acks }, offset: number) => void events.push(`acks=${acks} from ${offset}`),
     awaitAppended: ({ acks }: { acks: Acks }, offset: number) => void events.push(`acks=${acks} up to ${offset}`),
   }
-  const noteRejected = (_: unknown, error: ErrorName) => void events.push(error)
   const partition = {
+    topicId: 'id',
     topicName: 't',
+    index: 0,
     log,
-    rules: leader.rules,
-    recovery: { isPossible: isTiered },
     storage: { indirectAppends: diskless && disklessAppends(diskless) },
     get appendError() {
       return leader.error
     },
-    leaderRole: { appends: { noteRejected } as unknown as LeaderAppends } as { appends: LeaderAppends } | null,
     transactions: { reportLostMarker: (id: number) => void events.push(`lost marker of ${id}`) },
   }
   const appendEvents = new AppendEvents({ clock: parts.time, logger: parts.logger })
   appendEvents.expired.add = (_, { records, ageMs }) => void events.push(`${records} expired at ${ageMs} ms`)
+  const rejectedBatches = new RejectedBatches(parts.time)
   const appends = new LeaderAppends(leader, {
     partition,
-    ports: { probes, clock: parts.time, appendEvents, guardTable: new GuardTable() },
+    ports: { probes, clock: parts.time, appendEvents, guardTable: new GuardTable(), rejectedBatches },
     reserve,
   })
   const append = (batch: TestBatch, request: Partial<AppendRequest> = {}) => {
@@ -77,7 +74,7 @@ async function leading(
   }
   const mark = (marker: Partial<TransactionMarker> = {}, acks: Acks = -1) =>
     appends.appendMarker({ ...MARKER, ...marker }, { acks, timeoutMs: 1000 })
-  return { parts, log, leader, partition, appends, events, append, mark }
+  return { parts, log, leader, appends, rejectedBatches, events, append, mark }
 }
 
 for (const [acks, state, batch, marker] of [
@@ -115,7 +112,7 @@ const NEXT_BATCHES: [rule: string, TestBatch, expected: number | ErrorName, even
 
 for (const [rule, batch, expected, reported] of NEXT_BATCHES) {
   test(`after the sequences 0 to 2, ${rule}`, async () => {
-    const { log, events, append } = await leading({ maxMessageBytes: 1000 })
+    const { log, events, append } = await leading({ append: { ...RULES.append, maxMessageBytes: 1000 } })
     append({ ...OF_7, count: 3 })
     assert.deepEqual([summary(append({ ...OF_7, ...batch })), events.slice(1)], [expected, reported])
     assert.equal(log.logEndOffset, expected === 5 ? 6 : 5)
@@ -127,7 +124,7 @@ test('a duplicate has the response of the original', async () => {
     ['CreateTime', -1],
     ['LogAppendTime', NOW_MS],
   ] as const) {
-    const { parts, append } = await leading({ timestampType })
+    const { parts, append } = await leading({ append: { ...RULES.append, timestampType } })
     const original = append(OF_7)
     await parts.time.run(50)
     assert.deepEqual([original, append(OF_7)], Array(2).fill({ kind: 'appended', baseOffset: 2, logAppendTimeMs }))
@@ -135,9 +132,9 @@ test('a duplicate has the response of the original', async () => {
 })
 
 test("a producer's second batch does not overtake its rejected first batch", async () => {
-  const { appends, append } = await leading()
+  const { rejectedBatches, append } = await leading()
   const first = { ...OF_7, producerId: 0 }
-  appends.rejected.add(sequenceOf(testBatch(first), 0), 'KAFKA_STORAGE_ERROR')
+  rejectedBatches.add(sentBatchOf({ buffer: testBatch(first), at: 0 }, { topic: 't', index: 0 }), 'KAFKA_STORAGE_ERROR')
   const results = [1, 0, 1].map((baseSequence) => summary(append({ ...first, baseSequence })))
   assert.deepEqual(results, ['OUT_OF_ORDER_SEQUENCE_NUMBER', 2, 3])
 })
@@ -246,19 +243,31 @@ for (const [when, change, expected] of [
     const result = summary(await parts.finished(storing.result))
     assert.deepEqual(
       [result, log.logEndOffset, events],
-      expected === 2 ? [2, 3, ['acks=-1 from 2']] : [expected, 2, [expected]],
+      expected === 2 ? [2, 3, ['acks=-1 from 2']] : [expected, 2, []],
     )
   })
 }
 
+test('a diskless batch does not overtake one whose upload has failed just before', async () => {
+  const [first, second] = [objectStore(), objectStore()]
+  const stores = [first.records, second.records]
+  const store: DisklessRecords['store'] = (...args) => stores.shift()!.store(...args)
+  const { parts, append } = await leading({}, { ...first.records, store })
+  const appends = [0, 1].map((baseSequence) => append({ ...OF_7, baseSequence }))
+  const [failed, stored] = await parts.finished(Promise.all([first.upload, second.upload]))
+  failed.onResult(new Error('The bucket is unreachable'))
+  stored.onResult(stored.bytes)
+  const results = await parts.finished(Promise.all(appends.map((one) => (one.kind === 'storing' ? one.result : one))))
+  assert.deepEqual(results.map(summary), ['KAFKA_STORAGE_ERROR', 'OUT_OF_ORDER_SEQUENCE_NUMBER'])
+})
+
 test('a diskless batch is rejected if this broker has become a follower during its upload', async () => {
   const { upload, records } = objectStore()
-  const { parts, leader, partition, append } = await leading({}, records)
+  const { parts, leader, append } = await leading({}, records)
   const storing = append({})
   assert.ok(storing.kind === 'storing')
   const { bytes, onResult } = await parts.finished(upload)
   leader.isOver = true
-  partition.leaderRole = null
   onResult(bytes)
   assert.equal(summary(await parts.finished(storing.result)), 'NOT_LEADER_OR_FOLLOWER')
 })
@@ -329,25 +338,5 @@ for (const [hasSpace, expected] of [
     const buffer = Buffer.concat([Buffer.alloc(30), batch, Buffer.alloc(5)])
     const result = append({}, { buffer, at: 30, end: 30 + batch.length })
     assert.deepEqual([summary(result), charged], [expected, [batch.length]])
-  })
-}
-
-const WITH_SCHEMAS = partitionRules(brokerConfig(), {
-  configs: new Map([['confluent.value.schema.validation', 'true']]),
-})
-const reserveThatIs = (isLow: boolean) => ({ reserve: { isLow } as DiskReserve })
-
-for (const [what, rules, surroundings, inspection, isTracked] of [
-  ['an ordinary topic', {}, {}, undefined, false],
-  ['a tiered topic', {}, { isTiered: true }, undefined, true],
-  ['a topic with schema validation', WITH_SCHEMAS, {}, undefined, true],
-  ['a failed inspection', {}, {}, rejectBatch('KAFKA_STORAGE_ERROR'), true],
-  ['a disk above its reserve', {}, reserveThatIs(false), undefined, false],
-  ['a disk below its reserve', {}, reserveThatIs(true), undefined, true],
-] as const) {
-  test(`with ${what}, a rejected first batch ${isTracked ? 'blocks' : 'does not block'} its successors`, async () => {
-    const { log, appends } = await leading(rules, null, surroundings)
-    appends.noteRejected(sequenceOf(testBatch(OF_7), 0), 'KAFKA_STORAGE_ERROR', inspection)
-    assert.equal(appends.rejected.isOvertakenBy(testBatch({ ...OF_7, baseSequence: 1 }), 0, log.producers), isTracked)
   })
 }

@@ -30,10 +30,12 @@ import {
 } from './batch-validation.ts'
 import { ExpiredAppends } from './expired-appends.ts'
 import type { AckRequest, AppendOutcome, AppendRequest, AppendResult, TransactionMarker } from './partition-requests.ts'
-import { type BatchSequence, RejectedBatches, sequenceOf } from './rejected-batches.ts'
+import { type RejectedBatches, sentBatchOf } from './rejected-batches.ts'
 import type { GuardTable, TransactionGuards } from './transaction-guards.ts'
 
-export interface LeaderRules extends AppendRules {
+export interface LeaderRules {
+  /** The rules for the content of a batch. They are sent to the worker thread as a whole. */
+  readonly append: AppendRules
   /** Whether the topic mirrors a topic in another cluster (`mirror.link`), and so rejects producers. */
   readonly isMirror: boolean
   readonly minInSyncReplicas: number
@@ -54,15 +56,13 @@ interface AppendingLeader {
 
 /** The part of `Partition` that the append path needs. */
 export interface AppendingPartition {
+  readonly topicId: string
   readonly topicName: string
+  readonly index: number
   readonly log: Log
-  readonly rules: Pick<AppendRules, 'schemas'>
   readonly storage: Pick<PartitionStorage, 'indirectAppends'>
-  readonly recovery: { readonly isPossible: boolean }
   /** The error that currently prevents appends, or null. */
   readonly appendError: ErrorName | null
-  /** The current role, which may be a later one by the time that an indirect append ends. */
-  readonly leaderRole: { readonly appends: LeaderAppends } | null
   readonly transactions: { reportLostMarker(producerId: number): void }
 }
 
@@ -80,6 +80,7 @@ export interface AppendPorts extends WithProbes {
   readonly clock: Clock
   readonly appendEvents: AppendEvents
   readonly guardTable: GuardTable
+  readonly rejectedBatches: RejectedBatches
 }
 
 interface LeaderAppendsOptions {
@@ -93,8 +94,6 @@ const IS_MIRROR = 'The topic is a mirror of another cluster and read-only until 
 
 export class LeaderAppends {
   readonly guards: TransactionGuards
-  /** The rejected batches. They are discarded when the role ends, because another leader may accept the retries. */
-  readonly rejected: RejectedBatches
   readonly #leader: AppendingLeader
   readonly #partition: AppendingPartition
   readonly #ports: AppendPorts
@@ -104,7 +103,6 @@ export class LeaderAppends {
 
   constructor(leader: AppendingLeader, { partition, ports, reserve }: LeaderAppendsOptions) {
     this.guards = ports.guardTable.forNewLeader()
-    this.rejected = new RejectedBatches(ports.clock)
     this.#leader = leader
     this.#partition = partition
     this.#ports = ports
@@ -119,7 +117,7 @@ export class LeaderAppends {
     const { buffer, at, end, inspection, acks } = request
     const nowMs = this.#ports.clock.wallMs()
     const toValidate = { buffer, at, end, nowMs, isInternal: acks === 'internal', inspection }
-    const validated = validateBatch(toValidate, this.#leader.rules)
+    const validated = validateBatch(toValidate, this.#leader.rules.append)
     if (validated.kind === 'rejected') return validated
     if (this.#indirect !== null) return this.#indirect(validated, this.#referenceAppender(request, validated))
     return this.#appendValid(request, validated, nowMs)
@@ -130,14 +128,6 @@ export class LeaderAppends {
     return this.#reserve?.admitProduced(bytes) === false
       ? rejectBatch('KAFKA_STORAGE_ERROR', BELOW_RESERVE_MESSAGE)
       : null
-  }
-
-  /** See rejected-batches.ts. Called for every rejected producer batch, even if it is rejected before `append`. */
-  noteRejected(batch: BatchSequence, error: ErrorName, inspection?: AppendRequest['inspection']): void {
-    const { recovery, rules } = this.#partition
-    // Schema id validation may have been disabled while the inspection waited for the registry.
-    const isTracked = recovery.isPossible || rules.schemas !== undefined || inspection?.kind === 'rejected'
-    if (isTracked || this.#reserve?.isLow === true) this.rejected.add(batch, error)
   }
 
   #rejectionOf({ acks }: AppendRequest): BatchRejection | null {
@@ -165,8 +155,10 @@ export class LeaderAppends {
   ): AppendResult {
     const log = this.#log
     const sequence = log.checkSequence(batch, at)
-    if (sequence.kind === 'duplicate') return this.#alreadyAppended(request, sequence)
     const producerId = batchProducerId(batch, at)
+    const isInSequence = producerId >= 0 && sequence.kind !== 'error'
+    const overtaking = isInSequence ? this.#ports.rejectedBatches.admit(batch, at, this.#partition) : null
+    if (sequence.kind === 'duplicate') return this.#alreadyAppended(request, sequence)
     if (producerId >= 0) {
       const guard = request.guard ?? null
       const rejection = this.guards.check(batch, at, { producers: log.producers, guard })
@@ -175,8 +167,7 @@ export class LeaderAppends {
     // This check follows the guard check, to match Kafka's order: duplicate detection first, then transaction verification, then sequence
     // validation.
     if (sequence.kind === 'error') return rejectBatch(sequence.error)
-    if (producerId >= 0 && this.rejected.isOvertakenBy(batch, at, log.producers))
-      return rejectBatch('OUT_OF_ORDER_SEQUENCE_NUMBER')
+    if (overtaking !== null) return overtaking
     if (request.guard !== undefined) {
       const forgotten = forgottenTransaction(log.producers, { producerId, epoch: batchProducerEpoch(batch, at) })
       const ended = forgotten && this.appendMarker(forgotten, { acks: 'internal', timeoutMs: 0 })
@@ -203,7 +194,7 @@ export class LeaderAppends {
   /** Returns the last step of an indirect append. It does not refer to the batch, whose memory is reused in the meantime. */
   #referenceAppender(request: AppendRequest, { buffer, at, logAppendTimeMs }: ValidBatch) {
     const { acks, timeoutMs, waiter, guard } = request
-    const sequence = sequenceOf(buffer, at)
+    const sent = sentBatchOf({ buffer, at }, { topic: this.#partition.topicId, index: this.#partition.index })
     return (reference: Buffer | Error): AppendResult => {
       const result =
         reference instanceof Error
@@ -212,7 +203,8 @@ export class LeaderAppends {
               { buffer: reference, at: 0, end: reference.length, acks, timeoutMs, waiter, guard },
               logAppendTimeMs,
             )
-      if (result.kind === 'rejected') this.#partition.leaderRole?.appends.noteRejected(sequence, result.error)
+      // The handler learns of the rejection too late: the producer's next batch may be appended right after this call.
+      if (result.kind === 'rejected') this.#ports.rejectedBatches.add(sent, result.error)
       return result
     }
   }
@@ -266,7 +258,7 @@ export class LeaderAppends {
     return {
       kind: 'appended',
       baseOffset: batch.baseOffset,
-      logAppendTimeMs: this.#leader.rules.timestampType === 'LogAppendTime' ? batch.appendTimeMs : -1,
+      logAppendTimeMs: this.#leader.rules.append.timestampType === 'LogAppendTime' ? batch.appendTimeMs : -1,
     }
   }
 }

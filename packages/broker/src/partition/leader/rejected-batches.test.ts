@@ -2,21 +2,31 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ErrorName } from '@ottla/protocol'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
-import { RejectedBatches, sequenceOf } from './rejected-batches.ts'
+import { RejectedBatches, sentBatchOf } from './rejected-batches.ts'
 
 interface Batch {
   readonly sequence: number
   readonly producerId?: number
   readonly epoch?: number
+  readonly count?: number
+  /** The topic's id or name. The id of `t` is `T`, that of `u` is `U`, and so on. The log of `empty` has never had a record. */
+  readonly topic?: string
+  readonly index?: number
 }
 
-/** A rejection, the arrival of a batch and whether it is blocked, or the milliseconds that pass. */
-type Step = (Batch & { readonly error: ErrorName }) | (Batch & { readonly isBlocked: boolean }) | number
+/** A rejection, the arrival of a batch with its outcome, the deletion of a topic, or the milliseconds that pass. */
+type Step =
+  | (Batch & { readonly error: ErrorName })
+  | (Batch & { readonly outcome: ErrorName })
+  | { readonly deleted: string }
+  | number
 
 const rejected = (sequence: number, rest = {}): Step => ({ sequence, error: 'KAFKA_STORAGE_ERROR', ...rest })
-const blocked = (sequence: number, rest = {}): Step => ({ sequence, isBlocked: true, ...rest })
-const passes = (sequence: number, rest = {}): Step => ({ sequence, isBlocked: false, ...rest })
+const blocked = (sequence: number, rest = {}): Step => ({ sequence, outcome: 'OUT_OF_ORDER_SEQUENCE_NUMBER', ...rest })
+const retried = (sequence: number, rest = {}): Step => ({ sequence, outcome: 'NOT_ENOUGH_REPLICAS', ...rest })
+const passes = (sequence: number, rest = {}): Step => ({ sequence, outcome: 'NONE', ...rest })
 const NO_PRODUCER = { producerId: -1, epoch: -1 }
+const EMPTY = { topic: 'empty' }
 /** The log has the batches of this producer. */
 const KNOWN = { producerId: 9 }
 
@@ -53,6 +63,33 @@ const CASES: [rule: string, ...Step[]][] = [
   ['a rejected retry restarts the five minutes', rejected(0), 1000, rejected(0), 299_999, blocked(1)],
   ['a rejected successor does not restart them', rejected(0), 1000, rejected(1), 299_000, passes(2)],
   ['an expired rejection gives way to a later batch', rejected(0), 300_000, rejected(4), blocked(5), passes(4)],
+  ['a corrupt batch is retried', rejected(0, { error: 'CORRUPT_MESSAGE' }), blocked(1)],
+  ['a large batch may be split and retried', rejected(0, { error: 'MESSAGE_TOO_LARGE', count: 2 }), blocked(2)],
+  ['a large record is not retried', rejected(0, { error: 'MESSAGE_TOO_LARGE' }), passes(1)],
+  ['other partitions are not blocked', rejected(0), passes(1, { index: 1 }), passes(1, { topic: 'u' }), blocked(1)],
+  ['a rejection by topic id blocks too', rejected(0, { topic: 'T' }), blocked(1), passes(0), passes(1)],
+  ['the earlier of the rejections by id and by name counts', rejected(1, { topic: 'T' }), rejected(0), blocked(1)],
+  ['a stale batch does not end the wait of a newer epoch', rejected(0), passes(0, { epoch: 1 }), blocked(1)],
+  [
+    "a topic's deletion ends only its own rejections",
+    rejected(0),
+    rejected(0, { topic: 'u' }),
+    { deleted: 't' },
+    passes(5),
+    blocked(5, { topic: 'u' }),
+  ],
+  [
+    'a rejection outlives an earlier one of another producer',
+    rejected(0, KNOWN),
+    1000,
+    rejected(0),
+    299_999,
+    blocked(1),
+  ],
+  ['an empty log accepts a first batch at once', passes(0, EMPTY)],
+  ['an empty log accepts a later batch only as a retry', retried(7, EMPTY), blocked(8, EMPTY), passes(7, EMPTY)],
+  ['an empty log lets the earlier batch go first', retried(7, EMPTY), passes(0, EMPTY)],
+  ['a rejection in another epoch is no retry', rejected(7, { ...EMPTY, epoch: 1 }), retried(7, EMPTY)],
 ]
 
 for (const [rule, ...steps] of CASES) {
@@ -61,16 +98,33 @@ for (const [rule, ...steps] of CASES) {
     const batches = new RejectedBatches({ monotonicMs: () => nowMs })
     const producers = { remembersBatchesOf: (id: number) => id === KNOWN.producerId }
     const actual = steps.map((step) => {
-      if (typeof step === 'number') {
-        nowMs += step
-        return step
+      if (typeof step === 'number') nowMs += step
+      else if ('deleted' in step) batches.forgetTopics(new Set([step.deleted]))
+      else {
+        const { sequence: baseSequence, producerId = 5, epoch: producerEpoch = 2, topic = 't', index = 0 } = step
+        const batch = testBatch({ producerId, producerEpoch, baseSequence, count: step.count ?? 1 })
+        const buffer = Buffer.concat([Buffer.alloc(3), batch])
+        const log = { logEndOffset: topic === 'empty' ? 0 : 10, producers }
+        const partition = { topicId: topic.toUpperCase(), topicName: topic, index, log }
+        const outcome = 'error' in step ? step.error : (batches.admit(buffer, 3, partition)?.error ?? 'NONE')
+        if (outcome !== 'NONE') batches.add(sentBatchOf({ buffer, at: 3 }, { topic, index }), outcome)
+        if ('outcome' in step) return { ...step, outcome }
       }
-      const { sequence: baseSequence, producerId = 5, epoch: producerEpoch = 2 } = step
-      const buffer = Buffer.concat([Buffer.alloc(3), testBatch({ producerId, producerEpoch, baseSequence })])
-      if ('isBlocked' in step) return { ...step, isBlocked: batches.isOvertakenBy(buffer, 3, producers) }
-      batches.add(sequenceOf(buffer, 3), step.error)
       return step
     })
     assert.deepEqual(actual, steps)
   })
 }
+
+test('neither fragments nor impossible topic names are remembered, and expired rejections free their memory', () => {
+  let nowMs = 0
+  const batches = new RejectedBatches({ monotonicMs: () => nowMs })
+  const buffer = testBatch({ producerId: 5, producerEpoch: 0, baseSequence: 0 })
+  const reject = (buffer: Buffer, topic: string) => {
+    batches.add(sentBatchOf({ buffer, at: 0 }, { topic, index: 0 }), 'UNKNOWN_TOPIC_OR_PARTITION')
+    return batches.limit.used
+  }
+  const used = [reject(buffer.subarray(0, 60), 't'), reject(buffer, 't'.repeat(250)), reject(buffer, 't'.repeat(249))]
+  nowMs = 300_000
+  assert.deepEqual([...used, batches.limit.used], [0, 0, 1, 0])
+})

@@ -1,78 +1,161 @@
 /**
- * Tracks producers whose batch was rejected with a transient error while their next batches may be in flight. A log accepts any sequence
- * number from an unknown producer, so a later batch would overtake the rejected one. The later batch is therefore rejected too, and the
- * producer retries both.
+ * Remembers the batches that this broker has asked idempotent producers to retry. A log accepts any sequence number from a producer that it
+ * does not know, because the producer's state may have expired. A producer has up to five batches in flight, so its second batch could be
+ * stored after the first was rejected. The retry of the first would then be out of order, and librdkafka would report it as delivered.
  *
- * Only partitions that depend on the object store or the schema registry, or whose disk is below its reserve, record rejections. Other
- * partitions behave as in Kafka.
+ * Invariant: no batch overtakes one that this broker has rejected with a retriable error, whether or not it had the log at that time.
+ *
+ * The later batch gets OUT_OF_ORDER_SEQUENCE_NUMBER, as it would from a log that knows the producer. A producer that has abandoned the
+ * earlier batch then continues with a new epoch.
+ *
+ * A log that has never had a record also distrusts a first sequence number above 0, because another broker may have rejected the earlier
+ * batches (KAFKA-15591). Kafka 4.5 returns OUT_OF_ORDER_SEQUENCE_NUMBER there, which is fatal for a librdkafka producer whose topic was
+ * recreated. Ottla asks for a retry instead, and accepts it: producers retry in order, so the retried batch has no predecessor left.
  */
-import { BoundedMap } from '@ottla/base'
+import { BoundedMap, type LimitUse } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
-import type { ErrorName } from '@ottla/protocol'
-import { batchBaseSequence, batchProducerEpoch, batchProducerId } from '@ottla/protocol/records'
-import type { ProducerStates } from '@ottla/storage'
+import { type ErrorName, isRetriable } from '@ottla/protocol'
+import {
+  BATCH_OVERHEAD,
+  batchBaseSequence,
+  batchMagic,
+  batchProducerEpoch,
+  batchProducerId,
+  batchRecordCount,
+  MAGIC_V2,
+} from '@ottla/protocol/records'
+import { type BatchRejection, rejectBatch } from './batch-validation.ts'
 
-/** The maximum number of tracked producers. The oldest entries are evicted, because their producers have retried or failed by then. */
-const PRODUCERS_MAX = 10_000
 /**
- * How long a rejection is retained. By then, none of the producer's subsequent batches can still be in flight. The entry must expire
- * because the rejected batch may never be resent: it may have been a retry of a batch that is already in the log.
+ * The maximum number of pairs of a producer and a partition, at about 200 bytes each. The oldest is evicted first. An entry matters only
+ * while the batch's successors are in flight, so evictions during a large failover do no harm.
  */
+const ENTRIES_MAX = 100_000
+/** How long a rejection is retained. By then no successor is in flight, and even a producer that never changes its epoch may continue. */
 const RETENTION_MS_MAX = 300_000
-const TRANSIENT: readonly ErrorName[] = ['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR', 'NOT_ENOUGH_REPLICAS']
+/** No topic has a longer name. */
+const TOPIC_LENGTH_MAX = 249
 
-export interface BatchSequence {
+const NO_PREDECESSOR =
+  'The partition is empty, but this is not the first batch of its producer. Retry from the earliest batch that is not acknowledged'
+
+/** Identifies a batch of an idempotent producer after its bytes have been released. */
+export interface SentBatch {
+  /** The topic's id, or its name if the request has only that. */
+  readonly topic: string
+  readonly index: number
   readonly producerId: number
   readonly epoch: number
   readonly sequence: number
+  readonly recordCount: number
 }
 
-export function sequenceOf(batch: Buffer, at: number): BatchSequence {
-  const producerId = batchProducerId(batch, at)
-  return { producerId, epoch: batchProducerEpoch(batch, at), sequence: batchBaseSequence(batch, at) }
+interface Rejection extends Pick<SentBatch, 'topic' | 'epoch' | 'sequence'> {
+  readonly rejectedMs: number
+}
+
+/** The part of `Partition` to which a batch is about to be appended. */
+export interface OrderedPartition {
+  readonly topicId: string
+  readonly topicName: string
+  readonly index: number
+  readonly log: {
+    readonly logEndOffset: number
+    readonly producers: { remembersBatchesOf(producerId: number): boolean }
+  }
+}
+
+/** Returns null unless the bytes at `at` begin with the header of an idempotent producer's batch. */
+export function sentBatchOf(
+  { buffer, at }: { readonly buffer: Buffer; readonly at: number },
+  { topic, index }: Pick<SentBatch, 'topic' | 'index'>,
+): SentBatch | null {
+  if (buffer.length - at < BATCH_OVERHEAD || batchMagic(buffer, at) !== MAGIC_V2) return null
+  const producerId = batchProducerId(buffer, at)
+  const sequence = batchBaseSequence(buffer, at)
+  if (producerId < 0 || sequence < 0) return null
+  const epoch = batchProducerEpoch(buffer, at)
+  return { topic, index, producerId, epoch, sequence, recordCount: batchRecordCount(buffer, at) }
 }
 
 export class RejectedBatches {
-  /** The first rejected batch of each producer. Null until the first rejection. */
-  #first: Map<number, BatchSequence & { readonly rejectedMs: number }> | null = null
+  /** The earliest rejected batch of each producer in each partition. */
+  readonly #earliest = new BoundedMap<string, Rejection>(ENTRIES_MAX)
   readonly #clock: Pick<Clock, 'monotonicMs'>
+  #lastRejectedMs = 0
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock
   }
 
-  add(batch: BatchSequence, error: ErrorName): void {
-    const { producerId, epoch, sequence } = batch
-    if (producerId < 0 || sequence < 0 || !TRANSIENT.includes(error)) return
-    this.#first ??= new BoundedMap(PRODUCERS_MAX)
-    const known = this.#firstOf(producerId)
-    if (known !== undefined && (known.epoch > epoch || (known.epoch === epoch && known.sequence < sequence))) return
-    this.#first.set(producerId, { ...batch, rejectedMs: this.#clock.monotonicMs() })
+  get limit(): LimitUse {
+    this.#clearIfAllExpired()
+    return { name: 'rejected_batches', used: this.#earliest.size, max: ENTRIES_MAX }
   }
 
-  /** Whether appending this batch would overtake a rejected batch that has not been retried yet. */
-  isOvertakenBy(batch: Buffer, at: number, producers: Pick<ProducerStates, 'remembersBatchesOf'>): boolean {
-    const known = this.#firstOf(batchProducerId(batch, at))
-    if (known === undefined) return false
-    const isMissing = known.epoch === batchProducerEpoch(batch, at) && batchBaseSequence(batch, at) > known.sequence
-    // If the log has state for the producer, its own sequence check prevents reordering.
-    if (isMissing && !producers.remembersBatchesOf(known.producerId)) return true
-    this.#first!.delete(known.producerId)
-    return false
+  /** Must be called for every batch that fails, before any later batch of its connection is appended. */
+  add(batch: SentBatch | null, error: ErrorName): void {
+    if (batch === null || !isRetried(batch, error) || batch.topic.length > TOPIC_LENGTH_MAX) return
+    const { topic, epoch, sequence } = batch
+    const key = keyOf(topic, batch)
+    const known = this.#find(key)
+    if (known !== undefined && (known.epoch > epoch || isSuccessor(batch, known))) return
+    this.#lastRejectedMs = this.#clock.monotonicMs()
+    this.#earliest.set(key, { topic, epoch, sequence, rejectedMs: this.#lastRejectedMs })
   }
 
-  /** A producer that has stopped retrying never removes its entry, and each partition has its own limit. */
-  #forgetExpired(): void {
-    if (this.#first === null) return
-    for (const [producerId, { rejectedMs }] of this.#first) {
-      if (this.#clock.monotonicMs() - rejectedMs < RETENTION_MS_MAX) return
-      this.#first.delete(producerId)
+  /** Decides on a batch that the log's sequence check has passed. Returns null if it may be appended, and forgets the rejection then. */
+  admit(batch: Buffer, at: number, partition: OrderedPartition): BatchRejection | null {
+    const { topicId, topicName, index, log } = partition
+    this.#clearIfAllExpired()
+    if (this.#earliest.size === 0 && log.logEndOffset > 0) return null
+    const sent = sentBatchOf({ buffer: batch, at }, { topic: topicId, index })
+    if (sent === null) return null
+    const keys = [keyOf(topicId, sent), keyOf(topicName, sent)]
+    // If the log has batches of the producer, its own sequence check has established the order.
+    if (!log.producers.remembersBatchesOf(sent.producerId)) {
+      const rejections = keys.flatMap((key) => this.#find(key) ?? []).filter(({ epoch }) => epoch === sent.epoch)
+      if (rejections.some((one) => isSuccessor(sent, one))) return rejectBatch('OUT_OF_ORDER_SEQUENCE_NUMBER')
+      if (log.logEndOffset === 0 && sent.sequence > 0 && rejections.length === 0)
+        return rejectBatch('NOT_ENOUGH_REPLICAS', NO_PREDECESSOR)
     }
+    for (const key of keys) if (sent.epoch >= (this.#earliest.get(key)?.epoch ?? Infinity)) this.#earliest.delete(key)
+    return null
   }
 
-  #firstOf(producerId: number): BatchSequence | undefined {
-    this.#forgetExpired()
-    const known = this.#first?.get(producerId)
-    return known !== undefined && this.#clock.monotonicMs() - known.rejectedMs < RETENTION_MS_MAX ? known : undefined
+  /**
+   * Called with the names of deleted topics. Another broker may have stored the retries of their rejected batches, so these must not block
+   * the producers in a new topic of the same name.
+   */
+  forgetTopics(names: ReadonlySet<string>): void {
+    if (names.size === 0) return
+    for (const [key, { topic }] of this.#earliest) if (names.has(topic)) this.#earliest.delete(key)
   }
+
+  #find(key: string): Rejection | undefined {
+    const known = this.#earliest.get(key)
+    return known === undefined || this.#isExpired(known.rejectedMs) ? undefined : known
+  }
+
+  /** The entries of producers that have found another leader are never looked up again. */
+  #clearIfAllExpired(): void {
+    if (this.#earliest.size > 0 && this.#isExpired(this.#lastRejectedMs)) this.#earliest.clear()
+  }
+
+  #isExpired(rejectedMs: number): boolean {
+    return this.#clock.monotonicMs() - rejectedMs >= RETENTION_MS_MAX
+  }
+}
+
+/** Java's producer splits a batch that is too large, and sends the parts with the same sequence numbers. */
+function isRetried({ recordCount }: SentBatch, error: ErrorName): boolean {
+  return isRetriable(error) || (error === 'MESSAGE_TOO_LARGE' && recordCount > 1)
+}
+
+function isSuccessor({ epoch, sequence }: SentBatch, rejection: Rejection): boolean {
+  return epoch === rejection.epoch && sequence > rejection.sequence
+}
+
+function keyOf(topic: string, { index, producerId }: SentBatch): string {
+  return `${producerId} ${index} ${topic}`
 }

@@ -48,14 +48,11 @@ export class ManifestRecovery implements LeaderRecovery, TieredRecovery {
     this.#options = options
   }
 
-  get isPossible(): boolean {
-    return this.#partition.rules.remote !== null
-  }
-
   /** A broker without an object store has no manifest to take over. */
   get isActive(): boolean {
     const partition = this.#partition
-    return !this.completeness.isComplete && this.isPossible && partition.isLeader && partition.tiering.remote !== null
+    const isTiered = partition.rules.remote !== null
+    return !this.completeness.isComplete && isTiered && partition.isLeader && partition.tiering.remote !== null
   }
 
   get isBrief(): boolean {

@@ -1,0 +1,78 @@
+/** Tests that a producer's second batch does not overtake the first, whatever has rejected the first. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
+import { BrokerFixture, batchOf, produceError } from '../testing/broker-fixture.ts'
+import { ProduceFixture } from '../testing/produce-fixture.ts'
+
+const OUT_OF_ORDER = 'OUT_OF_ORDER_SEQUENCE_NUMBER'
+
+function batch(baseSequence: number, rest = {}): Buffer {
+  return batchOf({ producerId: 7, producerEpoch: 0, baseSequence, ...rest })
+}
+
+for (const version of [12, 13]) {
+  test(`a follower that becomes the leader waits for the batch that it has rejected (version ${version})`, async () => {
+    const fixture = await ProduceFixture.open({ 't-0': {}, 't-1': {} })
+    const send = (name: string, records: Buffer) => fixture.outcomes([[name, records]], { version })
+    await fixture.outcomes([
+      ['t-0', batchOf()],
+      ['t-1', batchOf()],
+    ])
+    fixture.elect('t-0', 2)
+    assert.deepEqual(await send('t-0', batch(0)), ['NOT_LEADER_OR_FOLLOWER'])
+    fixture.elect('t-0', 1)
+    assert.deepEqual(await send('t-0', batch(1)), [OUT_OF_ORDER])
+    assert.deepEqual(await send('t-1', batch(1)), [1], 'Another partition is not affected')
+    assert.deepEqual([await send('t-0', batch(0)), await send('t-0', batch(1))], [[1], [2]])
+  })
+}
+
+test('a topic that another producer has reached first waits for the batch that found no topic', async () => {
+  await using fixture = await BrokerFixture.start({ settings: { 'auto.create.topics.enable': 'false' } })
+  const [first, second] = [await fixture.connect(), await fixture.connect()]
+  assert.equal(await produceError(first, batch(0)), 'UNKNOWN_TOPIC_OR_PARTITION')
+  assert.equal(await produceError(first, batch(0, { producerId: 8 })), 'UNKNOWN_TOPIC_OR_PARTITION')
+  await fixture.createTopic(second, 't')
+  assert.equal(await produceError(second, batchOf()), 'NONE')
+  const errors = []
+  for (const sequence of [1, 1, 0, 1]) errors.push(await produceError(first, batch(sequence)))
+  assert.deepEqual(errors, [OUT_OF_ORDER, OUT_OF_ORDER, 'NONE', 'NONE'])
+  const afterGivingUp = batch(0, { producerId: 8, producerEpoch: 1 })
+  assert.equal(await produceError(first, afterGivingUp), 'NONE', 'A producer that gives up continues in a new epoch')
+})
+
+test('the parts of a batch that was too large are stored before the next batch', async () => {
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't', { configs: { 'max.message.bytes': '1000' } })
+  await produceError(client, batchOf())
+  const half = { value: Buffer.alloc(600) }
+  const parts = [0, 1].map((sequence) => batch(sequence, { records: [half] }))
+  const errors = []
+  for (const one of [batch(0, { records: [half, half] }), batch(2), ...parts, batch(2)])
+    errors.push(await produceError(client, one))
+  assert.deepEqual(errors, ['MESSAGE_TOO_LARGE', OUT_OF_ORDER, 'NONE', 'NONE', 'NONE'])
+})
+
+test('a producer continues its sequence in a recreated topic after one retry', async () => {
+  await using fixture = await BrokerFixture.start({ settings: { 'auto.create.topics.enable': 'false' } })
+  const client = await fixture.connect()
+  // In a cluster, another broker may store the retry of this batch, and the next 40.
+  assert.equal(await produceError(client, batch(0)), 'UNKNOWN_TOPIC_OR_PARTITION')
+  await fixture.createTopic(client, 't')
+  await client.request(DeleteTopics, 5, { topicNames: ['t'], timeoutMs: 1000 })
+  await fixture.createTopic(client, 't')
+  const errors = []
+  for (const sequence of [41, 41, 42]) errors.push(await produceError(client, batch(sequence)))
+  assert.deepEqual(errors, ['NOT_ENOUGH_REPLICAS', 'NONE', 'NONE'])
+})
+
+test('no batch overtakes one that another broker has rejected', async (t) => {
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  assert.equal(await produceError(client, batchOf()), 'NONE')
+  t.todo("A producer's second batch can overtake its first on a new leader")
+  assert.notEqual(await produceError(client, batch(1)), 'NONE')
+})
