@@ -124,6 +124,13 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['PostgreSQL', KAFKA],
   },
   {
+    name: 'debezium-view',
+    path: 'compat/debezium/view.ts',
+    usage: '[--seed 1] [--python PYTHON_WITH_DUCKDB]',
+    summary: 'Changes rows and types in PostgreSQL, and compares the views of Debezium’s compacted topic with it',
+    needs: ['PostgreSQL', KAFKA, VENV],
+  },
+  {
     name: 'disaster',
     path: 'chaos/objects/disaster-run.ts',
     usage: '',

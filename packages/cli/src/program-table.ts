@@ -57,8 +57,8 @@ export function addTable(program: Command, run: Runner): void {
     .addOption(
       choice(
         '--after-rollback <action>',
-        'continue a table that was rolled back: write the removed records again, or leave them out',
-        ['replay', 'skip'],
+        'continue a table that was rolled back: write the removed records again, also if that undoes deletions (force-replay), or leave them out',
+        ['replay', 'force-replay', 'skip'],
       ),
     )
     .addHelpText('after', `${SYNC_HELP}\n${WAREHOUSE_HELP}`)

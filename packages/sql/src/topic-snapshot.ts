@@ -2,6 +2,7 @@
 
 import type { Caveat } from './columns/column-type.ts'
 import { EMPTY_VALUE } from './columns/json-copier.ts'
+import { formText } from './columns/key-forms.ts'
 import type { Shape } from './columns/shape.ts'
 import type { Database } from './database.ts'
 import { appendTo, removeFile } from './files.ts'
@@ -36,6 +37,7 @@ interface NoticeOptions {
 const SPOOLED_TYPES = {
   [MEMBER.key]: 'VARCHAR',
   [MEMBER.keyBytes]: 'VARCHAR',
+  [MEMBER.keyValue]: 'VARCHAR',
   [MEMBER.timestampMs]: 'BIGINT',
   [MEMBER.partition]: 'INTEGER',
   [MEMBER.offset]: 'BIGINT',
@@ -174,11 +176,19 @@ export class TopicSnapshot implements Disposable {
     return `read_ndjson(${literal(this.#path)}, ${options})`
   }
 
-  /** As in compaction, keys are scoped to their partition. A tombstone or a rejected record hides the earlier values of its key. */
+  /**
+   * As in compaction, keys are scoped to their partition. But a new schema gives a key other bytes, and so may move it: then the bytes
+   * with the latest timestamp count. A tombstone or a rejected record hides the earlier values of its key.
+   */
   #isLatest(): string {
-    const { key, keyBytes, partition, offset } = MEMBER
-    const lasts = `select ${partition}, max(${offset}) from ${this.#file()} where ${key} is not null`
-    return `(${partition}, ${offset}) in (${lasts} group by ${partition}, ${key}, ${keyBytes})`
+    const { key, keyBytes, keyValue, timestampMs, partition, offset } = MEMBER
+    const lasts = `select ${partition}, ${keyValue}, max(${offset}) as place, arg_max(${timestampMs}, ${offset}) as ms,
+      arg_max(ifnull(${keyBytes}, ${key}), ${offset}) as bytes from ${this.#file()} where ${key} is not null
+      group by ${partition}, ${keyValue}, if(${keyValue} is null, ${key}, null), if(${keyValue} is null, ${keyBytes}, null)`
+    const newest = `first(bytes) over (partition by ${keyValue} order by ms desc, ${partition} desc)`
+    const unlessMoved =
+      this.#writer.keyForms.forms.length === 0 ? '' : ` qualify ${keyValue} is null or bytes = ${newest}`
+    return `(${partition}, ${offset}) in (select ${partition}, place from (${lasts})${unlessMoved})`
   }
 
   async notices(view: View, { database, columns, isStrict }: NoticeOptions): Promise<Notice[]> {
@@ -205,6 +215,11 @@ export class TopicSnapshot implements Disposable {
       skipped.push(`The table ${name} omits ${records(emptyCount)} with an empty value`)
     if (view === 'latest' && keylessCount > 0)
       skipped.push(`latest.${name} omits ${records(keylessCount)} without a key`)
+    const { forms } = this.#writer.keyForms
+    if (view === 'latest' && forms.length > 1)
+      skipped.push(
+        `latest.${name} takes keys of different forms for different rows: ${forms.map(formText).join(' and ')}`,
+      )
     return [...losses.map((text) => ({ text, isLoss: true })), ...remarks.map((text) => ({ text, isLoss: false }))]
   }
 

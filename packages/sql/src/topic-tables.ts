@@ -248,5 +248,5 @@ function snapshotKey({ topic, view }: TopicReference): string {
 function projectionFor(references: readonly TopicReference[], projection: Projection): Projection {
   const has = (view: View): boolean => references.some((reference) => reference.view === view)
   if (projection === 'all' || has('rejected')) return 'all'
-  return has('latest') ? projection.union(new Set(['_key', '_partition', '_offset'])) : projection
+  return has('latest') ? projection.union(new Set(['_key', '_timestamp', '_partition', '_offset'])) : projection
 }

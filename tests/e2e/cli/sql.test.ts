@@ -600,6 +600,30 @@ test('the latest-value view of a topic contains the last value of each key, and 
   assert.deepEqual(await csv('select n from latest.compacted where _offset <= 2'), ['n', '3'])
 })
 
+test('the latest-value view compares keys by value, also if a new schema has moved them to another partition', async () => {
+  const avro = (type: string, name = 'id') => {
+    const encode = encoder('moved-key', 'AVRO', { type: 'record', name: 'Key', fields: [{ name, type }] })
+    return (id: number) => encode({ [name]: type === 'long' ? BigInt(id) : id })
+  }
+  const connect = (type: string) => (id: number) =>
+    JSON.stringify({ schema: { type: 'struct', fields: [{ type, field: 'id' }] }, payload: { id } })
+  for (const [topic, before, later] of [
+    ['moved', avro('int'), avro('long')],
+    ['moved_json', connect('int32'), connect('int64')],
+  ] as const) {
+    const records = [
+      ...[1, 2, 3, 4].map((id) => ({ key: before(id), value: `{"n":${id}}`, partition: 1, timestampMs: 1 })),
+      { key: later(1), value: '{"n":10}', partition: 0, timestampMs: 2 },
+      { key: later(2), value: null, partition: 0, timestampMs: 2 },
+      { key: later(3), value: null, partition: 1, timestampMs: 2 },
+    ]
+    await fill(topic, records, 2)
+    assert.deepEqual(await csv(`select n from latest.${topic} order by n`), ['n', '4', '10'])
+  }
+  await producer.send('moved', { key: avro('long', 'renamed')(1), value: '{"n":1}' })
+  assert.match((await csv('select n from latest.moved'))[0]!, /different forms .*\(id number\) and \(renamed number\)/)
+})
+
 test('the latest-value view fails for an undecodable record only if it is the last of its key', async () => {
   await fill('repaired', [{ key: 'a', value: 'oops' }, { key: 'a', value: '{"n":1}' }, { value: '{"n":2}' }])
   const query = 'select n from latest.repaired'

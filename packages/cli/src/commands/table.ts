@@ -11,6 +11,7 @@ import {
   latestViewOf,
   openTables,
   parseStatedType,
+  type RollbackRemedy,
   type Selection,
   type StatedType,
   type SyncProgress,
@@ -20,6 +21,7 @@ import {
   TableSync,
   type Tables,
   type TablesOptions,
+  unreadWarningOf,
   type ValueFormat,
 } from '@ottla/tables'
 import { parseListenAddress, parseWholeNamePattern, UsageError } from '../arguments.ts'
@@ -49,7 +51,7 @@ interface SyncOptions extends WarehouseOptions, RegistryOptions {
   readonly retryRejected?: boolean
   readonly skipDecodingCheck?: boolean
   readonly skipLost?: boolean
-  readonly afterRollback?: 'replay' | 'skip'
+  readonly afterRollback?: RollbackRemedy
 }
 
 export async function sync(context: CommandContext, topics: readonly string[], options: SyncOptions): Promise<void> {
@@ -159,9 +161,12 @@ function statusText(tables: readonly SyncStatus[]): string {
     ...[one.name, one.topic, one.lag, one.rows, one.rejectedRows, one.dataFiles],
     one.committedMs && formatIsoTime(one.committedMs).replace(/\.\d+/, ''),
   ])
-  const problems = tables.flatMap(({ name, problem }) =>
-    problem === null ? [] : `\n${printable(`${name} is stopped: ${problem}`)}\n`,
-  )
+  const problems = tables
+    .flatMap(({ name, problem, warning }) => [
+      problem && `${name} is stopped: ${problem}`,
+      warning && `${name}: ${warning}`,
+    ])
+    .flatMap((text) => (text ? `\n${printable(text)}\n` : []))
   return table(['TABLE', 'TOPIC', 'LAG', 'ROWS', 'REJECTED', 'FILES', 'COMMITTED'], rows) + problems.join('')
 }
 
@@ -175,6 +180,8 @@ export async function view(
   await using tables = await tablesAt(place, { ports, isReadOnly: true })
   const found = await tables.find(name)
   if (found === null) throw new NotFoundError(`"${name}" is not the table of a topic`)
+  const warning = unreadWarningOf(found.state)
+  if (warning !== null) context.streams.writeError(`ottla: ${warning}\n`)
   const { engine, engineCatalog: catalog } = options
   const namespace = place.catalog?.namespace.split('.') ?? null
   await print(context, latestViewOf(found.state, { engine, table: name, location: found.location, namespace, catalog }))

@@ -11,6 +11,7 @@ export {
   SUM_DIGITS,
 } from './column-type.ts'
 export { addJson, EMPTY_VALUE, fitsDouble, SAFE_DIGITS } from './json-copier.ts'
+export { formText, type KeyField, type KeyForm, KeyForms } from './key-forms.ts'
 export {
   type Declare,
   hasSchemaId,

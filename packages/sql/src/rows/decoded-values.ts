@@ -56,6 +56,20 @@ export function decodedValues({ keepsNanos }: { readonly keepsNanos: boolean }):
   }
 }
 
+/** Parses JSON text without rounding its numbers. Returns invalid text as a string. */
+export function decodedJson(json: string): Decoded {
+  const revive = (_name: string, value: unknown, context?: { source?: string }): Decoded => {
+    if (typeof value === 'string') return stringJson(value)
+    if (value === null || typeof value !== 'object') return context!.source!
+    return Array.isArray(value) ? value : { is: 'members', names: Object.keys(value), values: Object.values(value) }
+  }
+  try {
+    return JSON.parse(json, revive)
+  } catch {
+    return stringJson(json)
+  }
+}
+
 /** Returns the JSON text of a value, and adds to `shape` what its schema does not tell. */
 export function jsonOf(value: Decoded, shape: Shape | null): string {
   if (typeof value === 'string') return value

@@ -7,6 +7,7 @@ import type { ConsumerRecord } from '@ottla/client/consumer'
 import { splitSchemaId } from '@ottla/schemas'
 import { bytesJson, mayBeConnectJson, plainText } from '@ottla/schemas/display'
 import { EMPTY_VALUE, JsonCopier } from '../columns/json-copier.ts'
+import { type KeyField, KeyForms } from '../columns/key-forms.ts'
 import {
   type Declare,
   type Decoder,
@@ -17,15 +18,17 @@ import {
 } from '../columns/schema-decoders.ts'
 import { Shape } from '../columns/shape.ts'
 import type { Projection } from '../query/projection.ts'
-import { type Decoded, decodedValues, jsonOf, type Members, stringJson } from './decoded-values.ts'
+import { type Decoded, decodedJson, decodedValues, jsonOf, type Members, stringJson } from './decoded-values.ts'
 import type { Spool } from './spool.ts'
 import { type Column, columnsOf, fieldsOfColumns } from './sql-type.ts'
 
 /** The names of the members of a line, apart from the fields. They are short, because each line repeats them. */
 export const MEMBER = {
   key: 'k',
-  /** The key in hexadecimal if `key` is not the key's text, because keys are compared as bytes. */
+  /** The key in hexadecimal if `key` is not the key's text. */
   keyBytes: 'b',
+  /** The value of a key that has a schema, in one spelling. Other keys are compared as bytes. */
+  keyValue: 'v',
   timestampMs: 't',
   partition: 'p',
   offset: 'o',
@@ -71,6 +74,7 @@ export class RowWriter {
   readonly rejections: Rejection[] = []
   /** The records whose key has a schema id but could not be decoded, with the first decoding error. */
   undecodedKeys: Rejection | null = null
+  readonly keyForms = new KeyForms()
   readonly #spool: Spool
   readonly #options: RowWriterOptions
   readonly #row: Shape
@@ -222,6 +226,8 @@ export class RowWriter {
     const decoded = mayHaveSchema ? this.#decodeKey(key, record) : null
     if (decoded instanceof Promise) return decoded
     const text = decoded === null ? plainText(key) : null
+    const envelope = text === null || this.#options.isRaw ? null : this.#keys.envelope(key)
+    if (envelope !== null) this.#writeKeyValue(envelope.payload())
     if (text === null) spool.ascii(`${LABEL.keyBytes}"${key.toString('hex')}",`)
     spool.text(`${LABEL.key}${stringJson(text ?? decoded ?? `0x${key.toString('hex')}`)},`)
     return null
@@ -237,13 +243,21 @@ export class RowWriter {
       const decode = this.#keys.get(schema)
       if (decode === undefined) return this.#keys.load(schema)
       const decoded = decode(head, body)
-      const json = Buffer.isBuffer(decoded) ? decoded.toString() : jsonOf(decoded, null)
-      return json.startsWith('"') ? JSON.parse(json) : json
+      const text = keyText(Buffer.isBuffer(decoded) ? decoded.toString() : jsonOf(decoded, null))
+      this.#writeKeyValue(Buffer.isBuffer(decoded) ? decodedJson(decoded.toString()) : decoded)
+      return text
     } catch (error) {
       this.undecodedKeys ??= { reason: (error as Error).message, partition, offset, count: 0 }
       this.undecodedKeys.count++
       return null
     }
+  }
+
+  #writeKeyValue(key: Decoded): void {
+    const fields = keyFieldsOf(key)
+    if (fields.length === 0) this.keyForms.add(fields)
+    const text = fields.length === 0 ? keyText(jsonOf(key, null)) : this.keyForms.addRespelled(fields)
+    this.#spool.text(`${LABEL.keyValue}${stringJson(text)},`)
   }
 
   async #findKeySchema(): Promise<void> {
@@ -273,6 +287,19 @@ function oncePerPartition(row: Shape, declare: Declare): () => void {
     declare(row)
     lowest = row.partition
   }
+}
+
+function keyText(json: string): string {
+  return json.startsWith('"') ? JSON.parse(json) : json
+}
+
+function keyFieldsOf(key: Decoded): KeyField[] {
+  if (typeof key === 'string' || !('is' in key) || key.is !== 'members') return []
+  return key.values.map((value, i) => ({
+    name: key.names[i]!,
+    json: jsonOf(value, null),
+    is: typeof value === 'object' && 'digits' in value ? 'decimal' : undefined,
+  }))
 }
 
 /** Whether the bytes are valid in a JSON string without escaping. */

@@ -14,7 +14,8 @@ import { SOURCES_PROPERTY, type Source } from './table-columns.ts'
 
 const QUIET: DecodingFacts = {
   registry: null,
-  table: 'fields',
+  isEmpty: false,
+  formats: ['json'],
   format: 'auto',
   decodedWithSchema: 0,
   decoded: 0,
@@ -22,14 +23,15 @@ const QUIET: DecodingFacts = {
   unknown: 0,
   repeats: 0,
 }
+const NEW = { isEmpty: true, formats: [] }
 const unknown = (count: number) => ({ failed: count, unknown: count, repeats: count })
 
 const CASES: readonly (readonly [name: string, facts: Partial<DecodingFacts>, wrong: string | null])[] = [
-  ['only tombstones', { table: 'empty' }, null],
-  ['a new table and one unknown schema', { table: 'empty', ...unknown(1) }, 'no schema'],
-  ['a new table, JSON, and a stray record', { table: 'empty', decoded: 1, ...unknown(1) }, null],
-  ['a new table and a damaged record', { table: 'empty', failed: 1, repeats: 1 }, null],
-  ['a new table whose id is that of another schema', { table: 'empty', failed: 10, repeats: 10 }, 'no schema'],
+  ['only tombstones', { ...NEW }, null],
+  ['a new table and one unknown schema', { ...NEW, ...unknown(1) }, 'no schema'],
+  ['a new table, JSON, and a stray record', { ...NEW, decoded: 1, ...unknown(1) }, null],
+  ['a new table and a damaged record', { ...NEW, failed: 1, repeats: 1 }, null],
+  ['a new table whose id is that of another schema', { ...NEW, failed: 10, repeats: 10 }, 'no schema'],
   ['a table of JSON and stray records', unknown(9), null],
   ['a table of JSON whose topic now has a schema', { decoded: 5, ...unknown(10) }, 'no schema'],
   ['a table of JSON that is read without a registry', { format: 'json', ...unknown(10) }, null],
@@ -46,13 +48,15 @@ const CASES: readonly (readonly [name: string, facts: Partial<DecodingFacts>, wr
     { registry: 'different', decodedWithSchema: 1 },
     'other schema',
   ],
-  ['a table of text is read as JSON', { table: 'whole values', failed: 1 }, 'format'],
-  ['a table of text is read with --format json', { table: 'whole values', format: 'json', failed: 1 }, 'format'],
-  ['a table of text gets tombstones', { table: 'whole values' }, null],
-  ['a new table of bytes', { table: 'empty', format: 'bytes', ...unknown(1) }, null],
-  ['a table of text gets JSON', { table: 'whole values', decoded: 1, failed: 1 }, null],
-  ['a table of text gets invalid UTF-8', { table: 'whole values', format: 'text', ...unknown(10) }, null],
-  ['a new table of text gets invalid UTF-8', { table: 'empty', format: 'text', ...unknown(1) }, null],
+  ['a table of text is read as JSON', { formats: ['text'], failed: 1 }, 'format'],
+  ['a table of text is read with --format json', { formats: ['text'], format: 'json', failed: 1 }, 'format'],
+  ['a table of text gets tombstones', { formats: ['text'] }, null],
+  ['a new table of bytes', { ...NEW, format: 'bytes', ...unknown(1) }, null],
+  ['a table of text gets JSON', { formats: ['text'], decoded: 1 }, 'format'],
+  ['a table of fields is read as text', { format: 'text', decoded: 1 }, 'format'],
+  ['a table has both fields and text', { formats: ['json', 'text'], format: 'text', decoded: 1 }, null],
+  ['a table of text gets invalid UTF-8', { formats: ['text'], format: 'text', ...unknown(10) }, null],
+  ['a new table of text gets invalid UTF-8', { ...NEW, format: 'text', ...unknown(1) }, null],
 ]
 
 test('failures are blamed on a setting only if nothing shows that it is right', () => {
@@ -72,9 +76,13 @@ function checkOf(
   if (schema !== null) fake.register('t-value', { schema, schemaType: 'AVRO' })
   const connection = new RegistryConnection({ urls: ['http://registry'], login: null }, fake.request)
   const registry = { requestObject: connection.requestObject.bind(connection), isAssumed: true, advice: 'Advice' }
+  const { state } = new RecordFixture()
+  const columns = sources.map((_, i) => ({ id: 100 + i, name: `c${i}`, required: false, type: 'string' as const }))
+  const byId = Object.fromEntries(sources.map((source, i) => [100 + i, source]))
   const base = {
-    ...new RecordFixture().state,
-    properties: { ...properties, [SOURCES_PROPERTY]: JSON.stringify({ ...sources }) },
+    ...state,
+    schema: { ...state.schema, fields: [...columns, ...state.schema.fields] },
+    properties: { ...properties, [SOURCES_PROPERTY]: JSON.stringify(byId) },
   }
   const check = new DecodingCheck({ topic: 't', format: 'auto', registry, base, stopsFor: 'any', ...options })
   const outcome = (block: Partial<Decoded>) =>
@@ -97,7 +105,7 @@ test('a table remembers its last schema, whatever its white space, and stores it
   assert.deepEqual([await same.outcome(WITH_SCHEMA), await same.properties()], ['passed', {}])
   for (const [stopsFor, expected] of [
     ['any', /has another schema ids\/1/],
-    ['other schema', /has another schema/],
+    ['wrong rows', /has another schema/],
     ['nothing', /^passed$/],
   ] as const)
     assert.match(await checkOf('"long"', { properties, stopsFor }).outcome(WITH_SCHEMA), expected)
@@ -111,14 +119,14 @@ test('a table of 0.5.0 knows only the highest id that has named a column', async
   const block = { ...WITH_SCHEMA, failures: failuresOf(1) }
   assert.equal(await checkOf('"int"', { sources }).outcome(block), 'passed')
   assert.match(await checkOf(null, { sources }).outcome(block), /cannot decode the records of "t": Why/)
-  assert.equal(await checkOf(null, { sources, stopsFor: 'other schema' }).outcome(block), 'passed')
+  assert.equal(await checkOf(null, { sources, stopsFor: 'wrong rows' }).outcome(block), 'passed')
 })
 
 test('a table is new while it has only stated columns, and has whole values if its only field is _value', async () => {
   const [unnamed, whole] = [[{ reason: 'Why' }], { fields: ['_value'] }]
   for (const [sources, failures, expected] of [
     [[{ fields: ['a'], isStated: true }], failuresOf(1), /cannot decode the records/],
-    [[whole], unnamed, /cannot decode the new ones: Why/],
+    [[whole], unnamed, /as text. Pass --format text as before/],
     [[whole, { holds: 'json' }], unnamed, /^passed$/],
     [[{ ...whole, namedBy: 1 }], unnamed, /^passed$/],
     [[], [{ reason: 'Why', schema: 'ids/1', isUnknown: false }], /^passed$/],

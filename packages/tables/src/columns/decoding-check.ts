@@ -10,7 +10,7 @@ import { TableError } from '../format/table-error.ts'
 import { jsonProperty } from '../table/progress.ts'
 import type { TableState } from '../table/topic-table.ts'
 import type { DecoderOptions } from './record-decoder.ts'
-import { tableColumnsOf } from './table-columns.ts'
+import { fieldNamesOf, tableColumnsOf, valueColumnsIn } from './table-columns.ts'
 
 const SCHEMA_PROPERTY = 'ottla.schema'
 /** A stray binary value can look like a schema id. This many failures with one id are no accident. */
@@ -26,7 +26,10 @@ interface UsedSchema {
 /** `registry` is what the registry says of the schema that the table has used. The counts are those of one commit. */
 export interface DecodingFacts {
   readonly registry: 'same' | 'different' | 'unknown' | null
-  readonly table: 'empty' | 'whole values' | 'fields'
+  /** Whether the table has no columns but stated ones. */
+  readonly isEmpty: boolean
+  /** The formats that fill the table's columns. `json` stands for `auto` too. */
+  readonly formats: readonly DecoderOptions['format'][]
   readonly format: DecoderOptions['format']
   readonly decodedWithSchema: number
   readonly decoded: number
@@ -37,21 +40,21 @@ export interface DecodingFacts {
 }
 
 export function wrongSetting(facts: DecodingFacts): 'other schema' | 'no schema' | 'format' | null {
-  const { registry, table, format, decoded, unknown } = facts
+  const { registry, formats, format, decoded, unknown } = facts
+  const isOther = formats.length > 0 && !formats.includes(format === 'auto' ? 'json' : format)
+  if (isOther && decoded + facts.failed > 0) return 'format'
   if (registry === 'different') return 'other schema'
   if (registry === 'unknown' && unknown > 0) return 'no schema'
   if (registry === 'same' || facts.decodedWithSchema > 0) return null
-  const isNew = table === 'empty' && decoded === 0
-  if (table === 'whole values' && decoded === 0 && facts.failed > 0 && (format === 'auto' || format === 'json'))
-    return 'format'
+  const isNew = facts.isEmpty && decoded === 0
   if (format === 'text' || format === 'bytes') return null
   return (isNew && unknown > 0) || (format === 'auto' && facts.repeats >= REPEATS_MIN) ? 'no schema' : null
 }
 
 export interface DecodingCheckOptions extends Omit<DecoderOptions, 'timers'> {
   readonly base: TableState
-  /** The findings that stop the table. Records that are read again lose nothing by a second rejection. */
-  readonly stopsFor: 'any' | 'other schema' | 'nothing'
+  /** The findings that stop the table. Records that are read again lose nothing by a second rejection, but would by a wrong row. */
+  readonly stopsFor: 'any' | 'wrong rows' | 'nothing'
 }
 
 /** The outcome for consecutive records. Tombstones count as neither decoded nor failed. */
@@ -66,19 +69,25 @@ export interface Decoded {
 export class DecodingCheck {
   readonly #options: DecodingCheckOptions
   readonly #used: UsedSchema | null
-  readonly #table: DecodingFacts['table']
+  readonly #table: Pick<DecodingFacts, 'isEmpty' | 'formats'>
   readonly #counts = { decoded: 0, decodedWithSchema: 0 }
   #registry: DecodingFacts['registry'] | undefined
   #lastSchema: string | null = null
 
   constructor(options: DecodingCheckOptions) {
-    const sources = [...tableColumnsOf(options.base).sources.values()].filter(({ isStated }) => !isStated)
-    const id = sources.reduce((highest, { namedBy = 0 }) => Math.max(highest, namedBy), 0)
-    const isWhole = id === 0 && sources.every(({ fields }) => fields?.[0] === VALUE_COLUMN)
+    const { schema, sources } = tableColumnsOf(options.base)
+    const id = sources.values().reduce((highest, { namedBy = 0 }) => Math.max(highest, namedBy), 0)
+    const columns = valueColumnsIn(schema).filter((column) => sources.has(column.id))
+    const formats = columns.flatMap((column): DecodingFacts['formats'] => {
+      const [name] = fieldNamesOf(column, sources)
+      if (name === undefined) return []
+      if (name !== VALUE_COLUMN || sources.get(column.id)!.namedBy !== undefined) return ['json']
+      return [column.type === 'binary' ? 'bytes' : 'text']
+    })
     this.#options = options
     this.#used =
       jsonProperty<UsedSchema>(options.base.properties, SCHEMA_PROPERTY) ?? (id > 0 ? { schema: `ids/${id}` } : null)
-    this.#table = sources.length === 0 ? 'empty' : isWhole ? 'whole values' : 'fields'
+    this.#table = { formats, isEmpty: sources.values().every(({ isStated }) => isStated) }
   }
 
   /** Rejects with TableError if the records must not be committed. */
@@ -92,7 +101,7 @@ export class DecodingCheck {
     const wrong = wrongSetting({
       ...this.#counts,
       registry: this.#registry ?? null,
-      table: this.#table,
+      ...this.#table,
       format,
       failed: failures.length,
       unknown: named.filter(({ isUnknown }) => isUnknown).length,
@@ -100,15 +109,16 @@ export class DecodingCheck {
         .values()
         .reduce((most, { length }) => Math.max(most, length), 0),
     })
-    if (wrong === null || (stopsFor !== 'any' && stopsFor !== wrong)) return
+    if (wrong === null || stopsFor === 'nothing' || (stopsFor === 'wrong rows' && wrong === 'no schema')) return
     const reason = (named[0] ?? failures[0])?.reason
+    const [own] = this.#table.formats
     const problem = {
       'other schema': `The registry has another schema ${this.#used?.schema} than the one that "${topic}" was read with. ${registry.advice}`,
       'no schema':
         format === 'auto'
           ? `The registry cannot decode the records of "${topic}": ${reason}. ${registry.advice}`
           : `The records of "${topic}" have schema ids, which --format ${format} cannot decode. Omit --format`,
-      format: `The table has the values of "${topic}" as text or bytes, and cannot decode the new ones: ${reason}. Pass --format as before`,
+      format: `The table has the values of "${topic}" as ${own === 'json' ? `fields, which --format ${format} would leave NULL. Omit --format` : `${own}. Pass --format ${own} as before`}`,
     }[wrong]
     throw new TableError(
       `${problem}. Nothing was rejected. If the settings are right, run once with --skip-decoding-check`,

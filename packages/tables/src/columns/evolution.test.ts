@@ -3,18 +3,16 @@ import { test } from 'node:test'
 import { addJson, Shape } from '@ottla/sql/columns'
 import { highestFieldId } from '../format/schema.ts'
 import { columnsOf, columnsText } from '../testing/columns.ts'
-import { evolve, type Mismatch, RESERVED_NAMES } from './evolution.ts'
+import { evolve, RESERVED_NAMES } from './evolution.ts'
 import type { TableColumns } from './table-columns.ts'
 
 /** Evolves the columns for records of plain JSON. */
 function evolved(before: TableColumns, records: readonly string[], { addsCompanions = true } = {}) {
   const shape = Shape.row()
   for (const record of records) addJson(shape, Buffer.from(record))
-  const mismatches: Mismatch[] = []
-  const onMismatch = (one: Mismatch) => mismatches.push(one)
   const { columns = before, changes = [] } =
-    evolve(before, { rows: [{ shape, schemaId: Number.NaN }], addsCompanions, onMismatch }) ?? {}
-  return { columns, text: columnsText(columns), changes, mismatches }
+    evolve(before, { rows: [{ shape, schemaId: Number.NaN }], addsCompanions }) ?? {}
+  return { columns, text: columnsText(columns), changes }
 }
 
 const ofX = (...values: string[]) => values.map((value) => `{"x":${value}}`)
@@ -65,22 +63,6 @@ test('only the first companion of an optional column of exact numbers marks it a
   ] as const)
     assert.deepEqual(outgrown(columns, value), [[true, undefined]], value)
   assert.deepEqual(outgrown(columnsOf({}), '1'), [[false, undefined]])
-})
-
-test('values of another JSON type are counted for a lone scalar column outside lists', () => {
-  const counts = (columns: TableColumns, ...values: string[]) =>
-    evolved(columns, ofX(...values)).mismatches.map(({ count }) => count)
-  const mixed = ['1', '"a"', '"b"', 'true', '[]', '{}', 'null']
-  assert.deepEqual(
-    ['long', 'string', 'boolean', 'date'].map((x) => counts(columnsOf({ x }), ...mixed)),
-    [[5], [4], [5], []],
-  )
-  assert.deepEqual(counts(columnsOf({ x: { a: 'int' } }), '{"a":true}'), [1])
-  assert.deepEqual(counts(columnsOf({ x: 'int' }), '1'), [])
-  assert.deepEqual(counts(columnsOf({ x: ['int'] }), '1'), [])
-  assert.deepEqual(counts(columnsOf({ x: [{ a: 'int' }] }), '[{"a":true}]'), [])
-  assert.deepEqual(counts(columnsOf({ x: 'string' }, { x: { holds: 'json' } }), '1'), [])
-  assert.deepEqual(counts(columnsOf({ x: 'int', y: 'long' }, { y: { fields: ['x'] } }), 'true'), [])
 })
 
 test('a JSON type with less than a tenth of the values does not decide a new column', () => {

@@ -28,7 +28,7 @@ const TABLE_FIELDS_MAX = 10_000
 const COLUMNS_PER_FIELD_MAX = 4
 const FIELD_NAME_LENGTH_MAX = 255
 /** A JSON type with a smaller share of a new field's values is taken for a mistake, and does not make the column JSON. */
-export const SHARE_MIN = 0.1
+const SHARE_MIN = 0.1
 /** The scale of a companion, and of a decimal whose schema has none, so that it also holds later values. */
 const WIDE_SCALE = DECIMAL_DIGITS_MAX - SUM_DIGITS
 
@@ -84,11 +84,6 @@ export interface Outgrown {
   readonly type: PrimitiveType
 }
 
-export interface Mismatch {
-  readonly id: number
-  readonly count: number
-}
-
 export interface Evolved {
   readonly columns: TableColumns
   readonly changes: readonly Change[]
@@ -98,8 +93,6 @@ export interface EvolveOptions {
   /** The row shapes of the records of each schema, with the newest schema first. The id is NaN for plain JSON. They are consumed. */
   readonly rows: readonly { readonly shape: Shape; readonly schemaId: number }[]
   readonly addsCompanions: boolean
-  /** Reports the values of plain JSON that a primitive column, outside lists and maps, rejects for their JSON type. */
-  readonly onMismatch?: (mismatch: Mismatch) => void
 }
 
 /** Returns null if nothing changes. */
@@ -188,7 +181,6 @@ class Evolution {
     if (indexes.some((index) => this.sources.get(fields[index]!.id)?.isStated)) return true
     keepDeclared(shape)
     const settled = indexes.filter((index) => !standsIn(fields[index]!, this.sources))
-    if (indexes.length === 1 && settled.length === 1) this.#reportMismatch(fields[indexes[0]!]!, { shape, path })
     const holding = indexes.filter((index) => {
       const { type, holds } = this.#merge(fields[index]!, shape, path + fields[index]!.name)
       fields[index] = { ...fields[index]!, type }
@@ -217,16 +209,6 @@ class Evolution {
         outgrown: indexes.length === 1 ? outgrownBy(fields[indexes[0]!]!, { path, type }) : undefined,
       })
     return true
-  }
-
-  #reportMismatch({ id, type, required }: Field, { shape, path }: { shape: Shape; path: string }): void {
-    const isPlain = !shape.isTyped && shape.declaredKinds === 0 && this.sources.get(id)?.holds === undefined
-    if (!isPlain || required || typeof type !== 'string' || path.includes('[]')) return
-    const others = Object.entries(shape.counts).filter(
-      ([name]) => FAMILIES[name as keyof typeof FAMILIES] !== familyOf(type),
-    )
-    const count = others.reduce((sum, [, one]) => sum + one, 0)
-    if (count > 0 && familyOf(type) !== 0) this.#options.onMismatch?.({ id, count })
   }
 
   #freeAliases({ aliases }: ShapeField, { fields }: Scope): string[] {

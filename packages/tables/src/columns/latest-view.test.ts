@@ -93,7 +93,7 @@ test('the view and its table are named as the engine needs it', () => {
   ]
   for (const [options, view, source] of cases) {
     const sql = viewOf(columnsOf(ROW), options)
-    assert.deepEqual([/^CREATE OR REPLACE (.*) AS\n/.exec(sql)![1], / {4}FROM (.*)/.exec(sql)![1]], [view, source])
+    assert.deepEqual([/^CREATE OR REPLACE (.*) AS\n/.exec(sql)![1], / {6}FROM (.*)/.exec(sql)![1]], [view, source])
   }
 })
 

@@ -44,9 +44,9 @@ export function latestViewOf(state: TableState, options: ViewOptions): string {
   }
   const { shown, deletions, isEnvelope } = contentOf(tableColumnsOf(state))
   const selected = [...(isEnvelope ? [] : [own('_key')]), ...shown.map(({ path }) => `t.${quoted(...path)}`)]
-  const [inPartition, overall] = ['_rank_in_partition', '_rank'].map((name) => freeName(name, { fields, reserved: [] }))
-  // As in compaction, keys are equal if their bytes are.
-  const key = `${own('_key_bytes')}, CASE WHEN ${own('_key_bytes')} IS NULL THEN ${own('_key')} END`
+  const [same, inPartition, overall] = ['_same_key', '_rank_in_partition', '_rank'].map((name) =>
+    freeName(name, { fields, reserved: [] }),
+  )
   const conditions = [
     `${overall} = 1`,
     `NOT ${own('_tombstone')}`,
@@ -58,19 +58,36 @@ SELECT
   ${selected.join(',\n  ')}
 FROM (
   SELECT *, row_number() OVER (
-    PARTITION BY ${key}
+    PARTITION BY ${same}
     ORDER BY ${own('_timestamp')} DESC NULLS LAST, ${own('_kafka_partition')} DESC) AS ${overall}
   FROM (
     SELECT *, row_number() OVER (
-      PARTITION BY ${own('_kafka_partition')}, ${key}
+      PARTITION BY ${own('_kafka_partition')}, ${same}
       ORDER BY ${own('_offset')} DESC) AS ${inPartition}
-    FROM ${source}
-    WHERE ${own('_key')} IS NOT NULL
+    FROM (
+      SELECT *, ${identityOf(own('_key'), own('_key_bytes'))} AS ${same}
+      FROM ${source}
+      WHERE ${own('_key')} IS NOT NULL
+    ) k
   ) p
   WHERE ${inPartition} = 1
 ) t
 WHERE ${conditions.join(' AND ')};
 `
+}
+
+/**
+ * Keys are equal if their values are: the text of a decoded key, or the payload in Connect's envelope. Equal bytes are one key too, even
+ * if only some of their rows were decoded. The prefix keeps undecoded bytes apart from a text that looks like them.
+ */
+function identityOf(key: string, bytes: string): string {
+  const payloadAt = `position('},"payload":' IN ${key})`
+  return `max(CASE
+        WHEN ${bytes} IS NOT NULL AND ${key} LIKE '0x%' THEN 'b' || ${key}
+        WHEN ${key} LIKE '{"schema":{"type":%},"payload":%}'
+          THEN 'v' || substr(${key}, ${payloadAt} + 12, length(${key}) - ${payloadAt} - 12)
+        ELSE 'v' || ${key} END
+      ) OVER (PARTITION BY ${bytes}, CASE WHEN ${bytes} IS NULL THEN ${key} END)`
 }
 
 /** Recognizes the envelope of Connect's JsonConverter, Debezium's change events, and the `__deleted` of its flattened ones. */

@@ -1,11 +1,11 @@
-/** Decodes the keys and values of one topic, as `ottla sql` does, and adds the types of values to a shape. */
+/** Decodes the values of one topic, as `ottla sql` does, and adds the types of values to a shape. */
 import { isUtf8 } from 'node:buffer'
 import { errorMessageOf, markedEncoding } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { FormatError, splitSchemaId } from '@ottla/schemas'
-import { mayBeConnectJson, plainText } from '@ottla/schemas/display'
+import { mayBeConnectJson } from '@ottla/schemas/display'
 import {
   addJson,
   type Declare,
@@ -19,7 +19,7 @@ import {
   widen,
 } from '@ottla/sql/columns'
 import { JsonParser } from './json-parser.ts'
-import { Decimal, isList, jsonOf, Members, Time, VALUES, type Value } from './values.ts'
+import { Decimal, isList, Members, Time, VALUES, type Value } from './values.ts'
 
 /** `auto` is JSON or the registry's wire format. `json` asks no registry. `text` and `bytes` put the whole value into one column. */
 export type ValueFormat = 'auto' | 'json' | 'text' | 'bytes'
@@ -50,7 +50,7 @@ export interface DecodedValue {
 /** The decoders are replaced at this size, because binary values that look like schema ids would fill their cache. */
 const SCHEMA_IDS_MAX = 1_000
 /** How long a replica of the registry may take to learn of a new schema. */
-const REGISTRY_LAG_MS_MAX = 3_000
+export const REGISTRY_LAG_MS_MAX = 3_000
 const NO_MEMBERS = new Members([], [])
 const PLAIN_JSON: Declaration = { declare() {}, schemaId: Number.NaN }
 const TIMES = KIND.date | KIND.time | KIND.localTimestamp | KIND.timestamp
@@ -64,29 +64,19 @@ function wholeValue(kind: number): Declaration {
 export class RecordDecoder {
   readonly #options: DecoderOptions
   readonly #parser = new JsonParser()
-  readonly #keys: SchemaDecoders<Value>
   #values: SchemaDecoders<Value>
   /** Set by the decoder of the current value. */
   #declaration = PLAIN_JSON
-  /** Whether the subject TOPIC-key exists. If not, a key that resembles the wire format is probably a binary integer. */
-  #hasKeySchema: boolean | null
   /** A decoder serves one commit, whose records are all older than it. So one wait covers all of their schemas. */
   #hasWaited = false
 
   constructor(options: DecoderOptions) {
-    const { topic, format, registry } = options
     this.#options = options
     this.#values = this.#newValueDecoders()
-    this.#hasKeySchema = format === 'auto' ? null : false
-    // Unless the values need a registry, the cluster may have none. An undecoded key loses nothing.
-    const isAssumed = (): boolean => registry.isAssumed && this.#values.size === 0
-    const forKeys = {
-      ...this.#requiredRegistry(),
-      get isAssumed() {
-        return isAssumed()
-      },
-    }
-    this.#keys = new SchemaDecoders(forKeys, { subject: `${topic}-key`, make: VALUES, keepsNanos: true, columns: null })
+  }
+
+  get usesRegistry(): boolean {
+    return this.#values.size > 0
   }
 
   /**
@@ -131,33 +121,6 @@ export class RecordDecoder {
     }
   }
 
-  /** Returns the text of a key that is not null, and whether that is what its bytes spell. Returns a promise like `value`. */
-  key(record: ConsumerRecord): { readonly text: string; readonly isOwnText: boolean } | Promise<void> {
-    const key = record.key!
-    const decoded = this.#hasKeySchema !== false && hasSchemaId(record, 'key') ? this.#decodedKey(record) : null
-    if (decoded instanceof Promise) return decoded
-    const text = decoded === null ? plainText(key) : null
-    return { text: text ?? decoded ?? `0x${key.toString('hex')}`, isOwnText: text !== null }
-  }
-
-  #decodedKey({ key, headers }: ConsumerRecord): string | null | Promise<void> {
-    if (this.#hasKeySchema === null) return this.#findKeySchema()
-    try {
-      const { schema, head, body } = splitSchemaId(key!, { part: 'key', headers })
-      const decode = this.#keys.get(schema)
-      if (decode === undefined) return this.#keys.load(schema)
-      const decoded = decode(head, body)
-      const json = Buffer.isBuffer(decoded) ? decoded.toString() : jsonOf(decoded)
-      return json.startsWith('"') ? JSON.parse(json) : json
-    } catch {
-      return null
-    }
-  }
-
-  async #findKeySchema(): Promise<void> {
-    this.#hasKeySchema = await this.#keys.loadSubject()
-  }
-
   async #load(schema: string): Promise<void> {
     if (this.#values.size >= SCHEMA_IDS_MAX) this.#values = this.#newValueDecoders()
     await this.#values.load(schema)
@@ -176,20 +139,24 @@ export class RecordDecoder {
     }
     const columns = { followsLatest: false, declaresMaps: true, reads: () => true, declarer }
     const subject = `${this.#options.topic}-value`
-    return new SchemaDecoders(this.#requiredRegistry(), { subject, make: VALUES, keepsNanos: false, columns })
+    return new SchemaDecoders(requiredRegistry(this.#options.registry), {
+      subject,
+      make: VALUES,
+      keepsNanos: false,
+      columns,
+    })
   }
+}
 
-  /** Only an answer of the registry may reject a record, so every other failure, such as that of a token provider, counts as an outage. */
-  #requiredRegistry(): RegistrySource {
-    const { registry } = this.#options
-    const requestObject: RegistrySource['requestObject'] = (request) =>
-      registry.requestObject(request).catch((cause: unknown) => {
-        throw cause instanceof SchemaRegistryError
-          ? cause
-          : new SchemaRegistryError(errorMessageOf(cause), 'away', { cause })
-      })
-    return { requestObject, isAssumed: false, advice: registry.advice }
-  }
+/** Only an answer of the registry may reject a record, so every other failure, such as that of a token provider, counts as an outage. */
+export function requiredRegistry(registry: RegistrySource): RegistrySource {
+  const requestObject: RegistrySource['requestObject'] = (request) =>
+    registry.requestObject(request).catch((cause: unknown) => {
+      throw cause instanceof SchemaRegistryError
+        ? cause
+        : new SchemaRegistryError(errorMessageOf(cause), 'away', { cause })
+    })
+  return { requestObject, isAssumed: false, advice: registry.advice }
 }
 
 /** Adds to a row, whose columns are declared, what depends on the value. Throws FormatError if a JSON value cannot be a row. */

@@ -5,15 +5,13 @@ import type { ConsumerRecord } from '@ottla/client/consumer'
 import { bytesText } from '@ottla/schemas/display'
 import { Shape } from '@ottla/sql/columns'
 import { TableError } from '../format/table-error.ts'
-import { type Row, valueCountIn } from '../parquet/column-chunk.ts'
+import type { Row } from '../parquet/column-chunk.ts'
 import { DayFiles, ROW_GROUP_VALUES_MAX } from '../parquet/day-files.ts'
-import { parquetSchemaOf } from '../parquet/parquet-schema.ts'
-import { jsonProperty } from '../table/progress.ts'
 import type { Append, TopicTable } from '../table/topic-table.ts'
 import { type Decoded, DecodingCheck, type DecodingCheckOptions } from './decoding-check.ts'
-import { type Change, type Evolved, evolve, type Mismatch, type Outgrown, SHARE_MIN } from './evolution.ts'
+import { type Change, type Evolved, evolve, type Outgrown } from './evolution.ts'
 import { addTypes, type Declaration, type DecodedValue, type DecoderOptions, RecordDecoder } from './record-decoder.ts'
-import { retired } from './retyping.ts'
+import { RecordKeys } from './record-keys.ts'
 import { RowBuilder } from './row-builder.ts'
 import {
   LAYOUT,
@@ -33,18 +31,14 @@ const NO_FIELDS = { members: new Members([], []), isTyped: false }
 const REASON_LENGTH_MAX = 1_000
 /** Bounds the changes of the schema for one row group. It takes two if a new column needs a companion at once. */
 const EVOLUTIONS_MAX = 10
-/** For each column, how many values of another JSON type it has rejected since the last commit that gave it a value. */
-const MISMATCHES_PROPERTY = 'ottla.mismatches'
 const OUT_OF_RANGE = /^the timestamp (\S+) is out of range$/
 
 export interface RecordWriterOptions extends DecoderOptions, DecodingCheckOptions {
-  readonly table: Pick<TopicTable, 'files' | 'rejected' | 'storedFiles'>
+  readonly table: Pick<TopicTable, 'files' | 'rejected'>
   /** Whether the caller would try to give this column another type. If not, the column gets a companion. */
   readonly mayRewrite: (id: number) => boolean
   /** The limit for the open files of the table. Those of the rejected records may take a quarter of it. */
   readonly fileBytesMax: number
-  /** Whether the records are all those that were rejected before. */
-  readonly isRetry: boolean
 }
 
 export interface Interruption {
@@ -65,7 +59,6 @@ interface Fitted extends Decoded {
   readonly days: Map<number | null, Row[]>
   readonly rejections: Rejection[]
   readonly declarations: Set<Declaration>
-  readonly mismatches: Mismatch[]
   count: number
 }
 
@@ -73,7 +66,10 @@ export class RecordWriter {
   rowCount = 0
   rejectedCount = 0
   firstRejection: { readonly partition: number; readonly offset: number; readonly reason: string } | null = null
+  /** Whether a rejected record was decoded, so that another type of a column might hold it. */
+  hasMisfits = false
   readonly changes: Change[] = []
+  readonly keys: RecordKeys
   readonly #options: RecordWriterOptions
   readonly #decoder: RecordDecoder
   readonly #check: DecodingCheck
@@ -82,18 +78,17 @@ export class RecordWriter {
   readonly #first: TableColumns
   /** The types whose columns the table has been offered. */
   readonly #declared = new WeakSet<Declaration>()
-  readonly #mismatches: Record<number, number>
   #builder: RowBuilder
   #rejected: { readonly builder: RowBuilder; readonly files: DayFiles } | null = null
 
   constructor(options: RecordWriterOptions) {
     this.#options = options
     this.#decoder = new RecordDecoder(options)
+    this.keys = new RecordKeys(options, () => this.#decoder.usesRegistry)
     this.#check = new DecodingCheck(options)
     this.#mayRetype = options.base.properties[RETYPE_PROPERTY] === 'true'
     this.#files = new DayFiles({ files: options.table.files, bytesMax: options.fileBytesMax })
     this.#first = tableColumnsOf(options.base)
-    this.#mismatches = (!options.isRetry && jsonProperty(options.base.properties, MISMATCHES_PROPERTY)) || {}
     this.#builder = new RowBuilder(this.#first, LAYOUT)
   }
 
@@ -114,8 +109,7 @@ export class RecordWriter {
       const rest = records.slice(start)
       const fitted = await this.#fitEvolving(rest)
       if ('path' in fitted) return { outgrown: fitted, rest }
-      const { days, rejections, mismatches, count } = fitted
-      for (const { id, count } of mismatches) this.#mismatches[id] = (this.#mismatches[id] ?? 0) + count
+      const { days, rejections, count } = fitted
       for (const [day, rows] of days) await this.#files.add(rows, { day, schema: this.#builder.columns.schema })
       if (rejections.length > 0) await this.#reject(rejections)
       this.rowCount += count - rejections.length
@@ -127,17 +121,11 @@ export class RecordWriter {
   /** Stores the open files. */
   async finish(): Promise<Pick<Append, 'files' | 'rejectedFiles' | 'schema' | 'properties'>> {
     const { columns } = this.#builder
-    const properties = { ...(await this.#check.properties()), ...this.#mismatchProperties() }
+    const properties = { ...(await this.#check.properties()), ...this.keys.properties() }
     const files = { files: await this.#files.finish(), rejectedFiles: (await this.#rejected?.files.finish()) ?? [] }
     if (columns === this.#first) return { ...files, properties }
     const schema = this.changes.length > 0 ? columns.schema : undefined
     return { ...files, schema, properties: { ...properties, [SOURCES_PROPERTY]: sourcesText(columns) } }
-  }
-
-  #mismatchProperties(): Record<string, string> {
-    const counts = Object.entries(this.#mismatches).filter(([id]) => this.#files.valueCountOf(Number(id)) === 0)
-    const isNeeded = counts.length > 0 || MISMATCHES_PROPERTY in this.#options.base.properties
-    return isNeeded ? { [MISMATCHES_PROPERTY]: JSON.stringify(Object.fromEntries(counts)) } : {}
   }
 
   async #fitEvolving(records: readonly ConsumerRecord[]): Promise<Fitted | Outgrown> {
@@ -146,7 +134,7 @@ export class RecordWriter {
     for (let evolutions = 0; ; evolutions++) {
       const fitted = await this.#fit(records)
       if (evolutions === 0) await this.#check.check(fitted)
-      const evolved = evolutions < EVOLUTIONS_MAX ? await this.#evolved(fitted, lastColumnId) : null
+      const evolved = evolutions < EVOLUTIONS_MAX ? await this.#evolved(fitted) : null
       if (evolved === null) return fitted
       for (const { outgrown } of this.#mayRetype ? evolved.changes : [])
         if (outgrown && outgrown.id <= lastColumnId && this.#mayRewrite(outgrown)) return outgrown
@@ -169,7 +157,6 @@ export class RecordWriter {
       days: new Map(),
       rejections: [],
       declarations: new Set(),
-      mismatches: [],
       count: 0,
       decoded: 0,
       decodedWithSchema: 0,
@@ -194,7 +181,7 @@ export class RecordWriter {
       fitted.failures.push({ reason: value, ...this.#decoder.schemaNamedBy(record) })
       return null
     }
-    const key = record.key === null ? null : this.#decoder.key(record)
+    const key = record.key === null ? null : this.keys.textOf(record)
     if (key instanceof Promise) return key
     if (record.value !== null) fitted.decoded++
     if (value.schema !== undefined) fitted.decodedWithSchema++
@@ -221,38 +208,16 @@ export class RecordWriter {
   }
 
   /** Companions come last, so that a field gets one only for a value that no other change makes fit. */
-  async #evolved(fitted: Fitted, lastOldId: number): Promise<Evolved | null> {
-    const { rejections, declarations, mismatches } = fitted
+  async #evolved({ rejections, declarations }: Fitted): Promise<Evolved | null> {
     const misfits = rejections.filter(({ isMisfit }) => isMisfit)
     const unseen = [...declarations].filter((declaration) => !this.#declared.has(declaration))
     for (const declaration of unseen) this.#declared.add(declaration)
     if (misfits.length + unseen.length === 0) return null
     const { columns } = this.#builder
-    const onMismatch = (one: Mismatch): void => {
-      if (this.#mayRetype && one.id <= lastOldId && !this.#options.base.pinnedIds.has(one.id)) mismatches.push(one)
-    }
-    const evolved = evolve(columns, { rows: await this.#shapesOf(misfits, unseen), addsCompanions: false, onMismatch })
-    if (evolved !== null) return evolved
-    for (const mismatch of mismatches) {
-      if (!(await this.#isMistaken(mismatch, fitted))) continue
-      delete this.#mismatches[mismatch.id]
-      return retired(columns, [mismatch])
-    }
-    return evolve(columns, { rows: await this.#shapesOf(misfits, []), addsCompanions: true })
-  }
-
-  /** Whether a column's values are so few that they would have been rejected, had they come together with those that it rejects. */
-  async #isMistaken({ id, count }: Mismatch, { days }: Fitted): Promise<boolean> {
-    const leaf = parquetSchemaOf(this.#builder.columns.schema).leaves.find((one) => one.id === id)!
-    const rejected = count + (this.#mismatches[id] ?? 0)
-    let values = this.#files.valueCountOf(id) + valueCountIn([...days.values()].flat(), leaf)
-    const isFew = (): boolean => Math.max(1, values) < SHARE_MIN * (values + rejected)
-    if (!isFew()) return false
-    for await (const file of this.#options.table.storedFiles()) {
-      values += file.valuesMax(id)
-      if (!isFew()) return false
-    }
-    return true
+    return (
+      evolve(columns, { rows: await this.#shapesOf(misfits, unseen), addsCompanions: false }) ??
+      evolve(columns, { rows: await this.#shapesOf(misfits, []), addsCompanions: true })
+    )
   }
 
   /** Decodes the records again, because keeping their values would multiply the memory of a row group. */
@@ -307,6 +272,7 @@ export class RecordWriter {
     }
     for (const [day, rows] of days) await files.add(rows, { day, schema: builder.columns.schema })
     this.rejectedCount += rejections.length
+    this.hasMisfits ||= rejections.some(({ isMisfit }) => isMisfit)
   }
 
   async #openRejected(): Promise<{ builder: RowBuilder; files: DayFiles }> {

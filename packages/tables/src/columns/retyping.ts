@@ -2,13 +2,15 @@
  * Gives a field a type to which Iceberg cannot promote its column. A new column takes the name, and a rewrite of the data files copies the
  * values into it (sync/column-rewrite.ts). The former column stays as `NAME_old` and gets no further values, so no value is ever lost.
  */
+
 import { decimalOf, type Field, type PrimitiveType, type StructType, type Type } from '../format/schema.ts'
+import { displacedBy } from '../legacy/displaced-columns.ts'
 import { asBuffer } from '../parquet/column-chunk.ts'
 import type { DerivedColumn } from '../parquet/merge-files.ts'
 import { type Evolved, freeName, itemOf, RESERVED_NAMES } from './evolution.ts'
 import { RowBuilder, TIME_TYPES } from './row-builder.ts'
 import { fieldNamesOf, type Source, type TableColumns } from './table-columns.ts'
-import { Decimal, Members, Time, type Value } from './values.ts'
+import { Decimal, Members, storedTime, timeOf, type Value } from './values.ts'
 
 export interface Retyped extends Evolved {
   /** The values to copy into a new column, if there is one. */
@@ -35,8 +37,9 @@ export function retyped(
   const { holds: _, isPartial, ...inherited } = before.sources.get(id) ?? {}
   const { lineage = { first: id, formerTypes: [] } } = inherited
   const filled = [column, ...companionsOf(column, { siblings, sources: before.sources })]
+  const displaced = source?.isStated ? displacedBy(column, { siblings, sources: before.sources }) : []
   // Text comes first, because another type may have lost the nanoseconds or the leading zeros of the same value.
-  const from = [...new Set([...filled, ...(isPartial ? lineageIn(before, lineage.first) : [])])].sort(
+  const from = [...new Set([...filled, ...(isPartial ? lineageIn(before, lineage.first) : []), ...displaced])].sort(
     (a, b) => Number(b.type === 'string') - Number(a.type === 'string'),
   )
   const to = { ...column, id: before.lastColumnId + 1, type }
@@ -47,7 +50,11 @@ export function retyped(
     change: (fields) =>
       fields.flatMap((one) => [
         ...(one.id === id ? [to] : []),
-        ...(keepsFormer || !from.some((former) => former.id === one.id) ? [one] : []),
+        ...(keepsFormer ||
+        displaced.some((other) => other.id === one.id) ||
+        !from.some((former) => former.id === one.id)
+          ? [one]
+          : []),
       ]),
   })
   const sources = new Map(columns.sources)
@@ -56,6 +63,7 @@ export function retyped(
     ...inherited,
     fields: [...fieldNamesOf(column, before.sources)],
     lineage: { ...lineage, formerTypes: [...lineage.formerTypes, column.type] },
+    ...(displaced.length > 0 && { collected: displaced.map((one) => one.id) }),
     ...source,
   })
   return {
@@ -136,12 +144,16 @@ export function derivedColumn({ columns, copy }: Required<Retyped>, onLoss: () =
   const builder = new RowBuilder({ ...columns, schema: { type: 'struct', fields: [to] } }, NO_LAYOUT)
   const names = fieldNamesOf(to, sources).slice(0, 1)
   const holdsJson = (id: number): boolean => sources.get(id)?.holds === 'json'
+  // The companion of a column of times has them as text.
+  const times = from.find(({ type }) => TIME_TYPES[type as string] !== undefined)
   const convert = (cells: readonly unknown[]): unknown => {
     for (const [index, cell] of cells.entries()) {
       if (cell === null) continue
       const { id, type } = from[index]!
       if (holdsJson(id) && holdsJson(to.id)) return asBuffer(cell as Uint8Array).toString()
-      const members = new Members(names, [storedValue(cell, { type, isJson: holdsJson(id) })])
+      const value = storedValue(cell, { type, isJson: holdsJson(id) })
+      const isTime = typeof value === 'string' && times !== undefined && id > times.id
+      const members = new Members(names, [isTime ? timeOf(value, TIME_TYPES[times.type as string]!) : value])
       const row = builder.build([], { members, isTyped: true })
       if (row !== null) return row[0]
     }
@@ -155,7 +167,7 @@ function storedValue(cell: unknown, { type, isJson }: { type: Type; isJson: bool
   const scale = decimalOf(type)?.scale
   const of = TIME_TYPES[type as string]
   if (scale !== undefined) return new Decimal(cell as bigint, scale)
-  if (of !== undefined) return new Time(BigInt(cell as bigint), { of, digits: of === 'date' ? 0 : 6 })
+  if (of !== undefined) return storedTime(BigInt(cell as bigint), of)
   if (typeof cell === 'bigint' && Number.isSafeInteger(Number(cell))) return Number(cell)
   if (!(cell instanceof Uint8Array)) return cell as Value
   if (type !== 'string') return asBuffer(cell)

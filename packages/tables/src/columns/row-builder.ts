@@ -7,12 +7,12 @@
 import { isUtf8 } from 'node:buffer'
 import { getOrInsert, shortened } from '@ottla/base'
 import { WrittenNumber } from '@ottla/schemas'
-import { fitsDouble } from '@ottla/sql/columns'
+import { DECIMAL_DIGITS_MAX, fitsDouble } from '@ottla/sql/columns'
 import { decimalOf, type Field, type MapType, type PrimitiveType, type Type } from '../format/schema.ts'
 import type { Row } from '../parquet/column-chunk.ts'
 import type { Layout } from '../table/topic-table.ts'
 import { fieldNamesOf, recordColumnsIn, type TableColumns } from './table-columns.ts'
-import { Decimal, isList, jsonOf, Members, parsed, Time, type Value } from './values.ts'
+import { Decimal, isList, jsonOf, Members, parsed, storedTime, Time, type Value } from './values.ts'
 
 type Present = NonNullable<Value>
 /** Returns the value in the form of a `Row`, or undefined if it does not fit. */
@@ -152,11 +152,15 @@ export class RowBuilder {
   }
 
   #stringFit(id: number): Fit {
-    const { holds, isStated } = this.columns.sources.get(id) ?? {}
-    if (holds === 'json') return jsonOf
+    const { holds, isStated, lineage } = this.columns.sources.get(id) ?? {}
     if (holds === 'no-items') return () => undefined
     if (holds === 'no-members') return (value) => (isEmptyObject(value) ? jsonOf(value) : undefined)
-    return (value) => (typeof value === 'string' ? value : this.#isTyped || isStated ? textOf(value) : undefined)
+    const fit: Fit =
+      holds === 'json'
+        ? jsonOf
+        : (value) => (typeof value === 'string' ? value : this.#isTyped || isStated ? textOf(value) : undefined)
+    const former = lineage?.formerTypes.findLast((type) => type !== 'string')
+    return former === undefined ? fit : (value) => fit(asStoredIn(former, value))
   }
 
   #nestedFit(type: Exclude<Type, string>, { path, misfit }: { path: string; misfit: Fit }): Fit {
@@ -201,6 +205,21 @@ export class RowBuilder {
       return items.includes(undefined) ? undefined : items
     }
   }
+}
+
+/**
+ * The values that are copied from a column of times or decimals have lost their number of digits. So the text that replaces such a column
+ * gives all values the digits of that column, and more only if they need them.
+ */
+function asStoredIn(former: Type, value: Present): Present {
+  if (value instanceof Time) return value.isExact ? storedTime(value.stored!, value.of) : value
+  const scaleMin = decimalOf(former)?.scale ?? (value instanceof Decimal ? 0 : null)
+  if (scaleMin === null || !isNumber(value)) return value
+  for (let scale = scaleMin; scale <= DECIMAL_DIGITS_MAX; scale++) {
+    const unscaled = unscaledOf(value, scale)
+    if (unscaled !== undefined) return new Decimal(unscaled, scale)
+  }
+  return value
 }
 
 function scalarFit(type: PrimitiveType): Fit {

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { DECIMAL_DIGITS_MAX } from '@ottla/sql/columns'
 import { decimalOf, type Field, type PrimitiveType, type Type } from '../format/schema.ts'
 import { TableError } from '../format/table-error.ts'
+import { displacedBy } from '../legacy/displaced-columns.ts'
 import { freeName, itemOf, RESERVED_NAMES, standsIn, typeName } from './evolution.ts'
 import { companionsOf, type Retyped, retired, retyped, withSiblings } from './retyping.ts'
 import { fieldNamesOf, type Source, type TableColumns, valueColumnsIn } from './table-columns.ts'
@@ -58,17 +59,24 @@ export function withStatedType(before: TableColumns, stated: StatedType): Retype
   const column = find(siblings, stated.name)
   if (column === undefined) return added(before, { ...stated, parents: [], siblings })
   if (standsIn(column, sources)) return withStatedType(retired(before, [column]).columns, stated)
-  return changed(before, { stated, column, companions: companionsOf(column, { siblings, sources }) })
+  const collected = sources.get(column.id)?.collected ?? []
+  const displaced = typeof column.type === 'string' ? displacedBy(column, { siblings, sources }) : []
+  const others = [
+    ...companionsOf(column, { siblings, sources }),
+    ...displaced.filter(({ id }) => !collected.includes(id)),
+  ]
+  return changed(before, { stated, column, others })
 }
 
+/** `others` are the further columns that have values of the field. */
 function changed(
   before: TableColumns,
-  { stated, column, companions }: { stated: StatedType; column: Field; companions: readonly Field[] },
+  { stated, column, others }: { stated: StatedType; column: Field; others: readonly Field[] },
 ): Retyped | null {
   const { type, source } = scalarOf(stated)
   const isNested = typeof column.type !== 'string'
   const slot = isNested && column.type.type !== 'struct' ? itemOf(column.type) : column
-  const isAlike = (isNested ? typeName(column.type) : null) === stated.container && companions.length === 0
+  const isAlike = (isNested ? typeName(column.type) : null) === stated.container && others.length === 0
   const known = before.sources.get(slot.id)
   if (isAlike && known?.holds === source.holds && isPromotion(slot.type, type)) {
     const sources = new Map(before.sources).set(slot.id, { ...known, ...source })
@@ -85,7 +93,7 @@ function changed(
         changes,
       }
   }
-  const nested = [column, ...companions].find((one) => typeof one.type !== 'string')
+  const nested = [column, ...others].find((one) => typeof one.type !== 'string')
   if (nested !== undefined || stated.container !== null || column.required) {
     const what = column.required ? 'is required' : `has the type ${typeName((nested ?? column).type)}`
     throw cannotState(

@@ -9,7 +9,7 @@ import type { Layout, TableState } from '../table/topic-table.ts'
  */
 export const SOURCES_PROPERTY = 'ottla.columns'
 
-/** The table property that lets the sync replace a column whose first values were misleading. Tables of 0.5.0 lack it. */
+/** The table property that lets the sync give a column of numbers a type that holds further ones. Tables of 0.5.0 lack it. */
 export const RETYPE_PROPERTY = 'ottla.retype.enabled'
 
 export interface Source {
@@ -28,6 +28,8 @@ export interface Source {
   lineage?: { readonly first: number; readonly formerTypes: readonly Type[] }
   /** Whether the column lacks values that did not fit its stated type, and that its former columns still have. */
   isPartial?: boolean
+  /** The ids of columns outside its lineage whose values the column has got (legacy/displaced-columns.ts). */
+  collected?: readonly number[]
 }
 
 export interface TableColumns {

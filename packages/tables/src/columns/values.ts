@@ -110,12 +110,22 @@ function wellFormed(text: string): string {
 function temporalOf(text: string, of: Temporal): Value {
   if (of === 'microseconds') return `${text} microseconds`
   if (of === 'interval' || of === 'zoned-clock') return text
+  return timeOf(text, of)
+}
+
+/** Returns the text itself if it is no such time. */
+export function timeOf(text: string, of: Time['of']): Time | string {
   const time = { of, digits: of === 'date' ? 0 : 9 } as const
   try {
     return new Time(timeFromText(of === 'instant' ? text : text.replace(/Z$/, ''), time), time)
   } catch {
     return text
   }
+}
+
+/** The time that Iceberg stores as this number. */
+export function storedTime(stored: bigint, of: Time['of']): Time {
+  return new Time(stored, { of, digits: of === 'date' ? 0 : 6 })
 }
 
 /** Reads the numbers and the times of ISO 8601 that JSON has as strings. Returns the text itself if it is none. */

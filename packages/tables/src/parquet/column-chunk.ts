@@ -49,10 +49,6 @@ export function writeChunk(writer: Writer, { rows, leaf }: { rows: readonly Row[
   return writeColumn({ writer, column, pageData }).chunk
 }
 
-export function valueCountIn(rows: readonly Row[], leaf: Leaf): number {
-  return shredded(rows, leaf).values.filter((value) => value !== null).length
-}
-
 /** Lists the values of a leaf with their definition and repetition levels, as in the Dremel paper. */
 function shredded(rows: readonly Row[], { path }: Leaf) {
   let maxDefinitionLevel = 0

@@ -35,13 +35,6 @@ export class DayFiles {
     return this.#open.size + this.#stored.length
   }
 
-  /** The number of values in a primitive column that is not in a list or a map. */
-  valueCountOf(id: number): number {
-    return [...this.#open.values(), ...this.#stored]
-      .flatMap(({ columns }) => columns.filter((column) => column.id === id))
-      .reduce((sum, { values, nulls }) => sum + values - nulls, 0)
-  }
-
   /** Adds a row group. A file has one schema, so another one stores all open files. */
   async add(rows: readonly Row[], { day, schema }: { day: number | null; schema: StructType }): Promise<void> {
     if (schema !== this.#schema) await this.finish()

@@ -6,7 +6,6 @@ import { parquetWriteBuffer } from 'hyparquet-writer'
 import type { Field, StructType } from '../format/schema.ts'
 import { range } from '../testing/lake.ts'
 import { MemoryFiles, RecordFixture } from '../testing/record-fixture.ts'
-import { valueCountIn } from './column-chunk.ts'
 import { DayFiles, ROW_GROUP_VALUES_MAX } from './day-files.ts'
 import { mergeFiles, rowGroupsOf } from './merge-files.ts'
 import { ParquetFile } from './parquet-file.ts'
@@ -195,7 +194,6 @@ test('nested lists keep their nulls and their empty lists, and a row group is we
   const rows = values.map((value) => [value])
   const bytes = Number(metadata.row_groups[0]!.total_byte_size)
   assert.deepEqual(await Array.fromAsync(rowGroupsOf(content, schemaOf(type))), [{ rows, bytes, values: 8 }])
-  assert.equal(valueCountIn(rows, parquetSchemaOf(schemaOf(type)).leaves[0]!), 3)
   const wide = {
     type: 'struct',
     fields: [1, 2, 3].map((id) => ({ id, name: `c${id}`, required: false, type: 'int' as const })),
@@ -205,14 +203,14 @@ test('nested lists keep their nulls and their empty lists, and a row group is we
   ])
 })
 
-test('beyond the budget the largest file is stored, a new schema stores all, and values are counted in both kinds', async () => {
+test('beyond the budget the largest file is stored, and a new schema stores all', async () => {
   const files = new MemoryFiles()
   const schema = schemaOf('int')
   const days = new DayFiles({ files, bytesMax: 8_000 })
   for (const day of [1, 2, 2, 3]) await days.add([[day], [null]], { day, schema })
   assert.deepEqual([days.count, files.contents.size], [3, 0])
   await days.add([[2]], { day: 2, schema })
-  assert.deepEqual([days.count, files.contents.size, days.valueCountOf(7), days.valueCountOf(8)], [3, 1, 5, 0])
+  assert.deepEqual([days.count, files.contents.size], [3, 1])
   await days.add([[3]], { day: 3, schema })
   assert.equal(files.contents.size, 1)
   await days.add([[1n]], { day: 1, schema: schemaOf('long') })

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ObjectStoreError } from '@ottla/base/objects'
-import { RETYPE_PROPERTY } from '../columns/table-columns.ts'
-import { currentSchema, currentSnapshot } from '../format/metadata.ts'
+import { retired } from '../columns/retyping.ts'
+import { RETYPE_PROPERTY, SOURCES_PROPERTY, sourcesText, tableColumnsOf } from '../columns/table-columns.ts'
+import { currentSchema, currentSnapshot, schemaWith } from '../format/metadata.ts'
+import { stateOf } from '../table/table-writer.ts'
 import { intercepted, KINDS, range } from '../testing/lake.ts'
 import { encoderOf } from '../testing/record-fixture.ts'
 import { SyncFixture } from '../testing/sync-fixture.ts'
@@ -17,7 +19,7 @@ for (const kind of KINDS) {
     assert.deepEqual(await fixture.column('x'), [undefined, 30, 12.95, 7])
     assert.deepEqual(await fixture.column('x_old'), [undefined, 30n, undefined, undefined])
     const rewrite = (await fixture.lake.metadata()).snapshots.find(
-      ({ summary }) => summary!['operation'] === 'replace',
+      ({ summary }) => summary!['operation'] === 'overwrite',
     )!
     assert.equal(rewrite.summary!['deleted-data-files'], '1')
   })
@@ -170,42 +172,97 @@ test('files that cannot be rewritten do not keep a column that they lack from be
   assert.deepEqual(await fixture.types(), { other: 'long', x: '{n: double, n_old: long}[]' })
 })
 
-test('a bad first value gives way to many others, but stray values replace no column', async () => {
+test('no number of values of another type replaces a column, and a stated type gets the rejected ones', async () => {
   await using fixture = await SyncFixture.start()
-  await fixture.commit(of('n/a'), of(...range(0, 100)), of(...Array(20).fill('n/a')))
-  assert.deepEqual(await fixture.types(), { x_old: 'string', x: 'long' })
+  await fixture.commit([{ x: 10, y: 'n/a' }], of(...Array(200).fill('')), of(20), Array(200).fill({ y: 1 }))
+  assert.deepEqual(await fixture.types(), { x: 'long', y: 'string' })
+  assert.match(fixture.logger.lines.findLast(({ level }) => level === 'warn')!.message, /--column and --retry-rejected/)
+  await fixture.sync({ columns: ['x=long', 'y=long'], retriesRejected: true })
   assert.deepEqual(
-    [await fixture.column('x'), (await fixture.column('x_old'))[0]],
-    [[undefined, ...range(0, 100).map(BigInt)], 'n/a'],
+    [(await fixture.column('x')).filter(Boolean), (await fixture.column('y')).filter(Boolean)],
+    [[10n, 20n], Array(200).fill(1n)],
   )
-  assert.equal((await fixture.rows('orders_rejected')).length, 20)
+  assert.equal((await fixture.rows('orders_rejected')).length, 200)
+  const { summary } = currentSnapshot(await fixture.lake.metadata('orders_rejected'))!
+  assert.partialDeepStrictEqual(summary, { operation: 'overwrite', 'deleted-records': '400', 'total-records': '200' })
 })
 
-test('a bad first value also gives way to a few values in each commit, and in a field that most records lack', async () => {
-  const others = Array(100).fill({})
-  const cases = [
-    [[of(0, 1, 2, 3), of(4, 5, 6, 7), of(8, 9, 10, 11)], 8],
-    [[[...others, ...of(...range(0, 12))]], 0],
-  ] as const
-  for (const [commits, rejected] of cases) {
+test('a stated type collects the values of the columns that 0.6.0 has displaced, once', async () => {
+  for (const [column, values] of [
+    ['x=double', [1, 0.5, 7, 9]],
+    ['x=string', ['1', '0.5', '7', '9']],
+  ] as const) {
     await using fixture = await SyncFixture.start()
-    await fixture.commit(of('n/a'), ...commits)
-    assert.equal((await fixture.rows('orders_rejected')).length, rejected)
-    await fixture.sync({ retriesRejected: true })
-    const values = (await fixture.column('x')).filter((value) => value !== undefined)
-    assert.deepEqual(values, range(0, 12).map(BigInt))
+    await fixture.commit([{ x: 1, x_old_9: 5 }], of(0.5))
+    await (await fixture.lake.table()).commit(async (base) => {
+      const { columns } = retired(tableColumnsOf(stateOf(base)), [currentSchema(base).fields[0]!])
+      return {
+        schema: schemaWith(base, columns.schema.fields),
+        properties: { [SOURCES_PROPERTY]: sourcesText(columns) },
+      }
+    })
+    await fixture.commit(of('7'), of(9))
+    await fixture.sync({ columns: [column], retriesRejected: true })
+    assert.deepEqual(await fixture.column('x'), values)
+    const { snapshots } = await fixture.lake.metadata()
+    await fixture.sync({ columns: [column] })
+    assert.equal((await fixture.lake.metadata()).snapshots.length, snapshots.length)
   }
 })
 
-test('stray values do not add up while a column gets others, or by being read again', async () => {
-  await using fixture = await SyncFixture.start()
-  const strays = of(...Array(8).fill('n/a'))
-  await fixture.commit(of(1), strays)
-  await fixture.sync({ retriesRejected: true })
-  await fixture.commit(of(2))
-  await fixture.lake.rewrite({ keeps: () => false })
-  await fixture.commit(strays)
-  assert.deepEqual(await fixture.types(), { x: 'long' })
+test('text has one spelling for a value, whether it was copied or written later', async () => {
+  const decimal = (scale: number) => ({ type: 'bytes', logicalType: 'decimal', precision: 9, scale })
+  const instant = (unit: string) => ({ type: 'long', logicalType: `timestamp-${unit}` })
+  const cases = [
+    [{ type: 'int', logicalType: 'time-millis' }, 'x=time', [43_200_500], ['12:00:00.500000']],
+    [instant('millis'), null, [500], ['1970-01-01T00:00:00.500000Z']],
+    [
+      instant('nanos'),
+      null,
+      [1_000, 1, 2_000],
+      ['000001Z', '000000001Z', '000002Z'].map((end) => `1970-01-01T00:00:00.${end}`),
+    ],
+    [decimal(1), 'x=decimal(9,3)', ['1.5'], ['1.500']],
+    [null, 'x=decimal(9,2)', [30], ['30.00']],
+  ] as const
+  for (const [type, first, values, texts] of cases) {
+    await using fixture = await SyncFixture.start()
+    const schema = { type: 'record', name: 'R', fields: [{ name: 'x', type }] }
+    const encode = type && encoderOf(fixture.registry, { subject: 't-value', type: 'AVRO', schema })
+    const records = of(...values).map((record) => encode?.(record) ?? record)
+    if (first !== null) await fixture.sync({ columns: [first] })
+    await fixture.commit(...records.map((record) => [record]))
+    await fixture.sync({ columns: ['x=string'] })
+    await fixture.commit(records)
+    assert.deepEqual(await fixture.column('x'), [...texts, ...texts])
+  }
+})
+
+test('a format that would leave the columns NULL stops the sync and a retry, and no warning recommends one', async () => {
+  for (const [own, other] of [
+    ['auto', 'text'],
+    ['json', 'bytes'],
+    ['text', 'auto'],
+    ['bytes', 'json'],
+    ['bytes', 'text'],
+    ['text', 'bytes'],
+  ] as const) {
+    await using fixture = await SyncFixture.start()
+    for (const value of [{ total: 1 }, Buffer.of(255)]) {
+      fixture.log.append([value])
+      await fixture.sync({ format: own })
+    }
+    const types = await fixture.types()
+    fixture.log.append([{ total: 2 }])
+    for (const retriesRejected of [false, true])
+      await assert.rejects(
+        fixture.sync({ format: other, retriesRejected }),
+        /Omit --format|Pass --format \w+ as before/,
+      )
+    await fixture.sync({ format: own })
+    assert.deepEqual(await fixture.types(), types)
+    assert.ok(!fixture.logger.lines.some(({ message }) => message.includes('--format')))
+  }
 })
 
 test('a writer whose files have the former column is superseded', async () => {

@@ -1,6 +1,7 @@
 /** Reads the committed records of offset ranges, in blocks of bounded size. */
 import { DAY_MS } from '@ottla/base/time'
 import { AssignedConsumer, type ConsumerRecord } from '@ottla/client/consumer'
+import { batchAttributes, batchRecordCount, isControl } from '@ottla/protocol/records'
 import type { LastBatch } from './leader-epochs.ts'
 import type { OffsetRange } from './read-plan.ts'
 import type { TopicSource } from './topic-extent.ts'
@@ -25,6 +26,8 @@ export class RangeReader {
   /** The next offset of each partition, after the blocks that were yielded. */
   readonly offsets: Map<number, number>
   readonly lastBatches = new Map<number, LastBatch>()
+  /** Whether compaction has removed some of the offsets that were passed. */
+  hasGaps = false
   /** Why reading has ended early, unless by `durationMs`. The blocks before it are valid. */
   failure: unknown = null
   readonly #options: RangeOptions
@@ -52,7 +55,8 @@ export class RangeReader {
       await using consumer = await this.#open(signal)
       for await (const batch of consumer.batches({ signal })) {
         if (batch.topicId !== topicId) throw new Error(`The id of the topic "${topic}" has changed while it was read`)
-        const records = batch.isAborted ? [] : batch.records()
+        const isData = !batch.isAborted && !isControl(batchAttributes(batch.bytes, 0))
+        const records = isData ? batch.records() : []
         const bytes = records.reduce((sum, record) => sum + sizeOf(record), 0)
         for (const record of records) {
           block.records.push(record)
@@ -61,7 +65,7 @@ export class RangeReader {
         block.bytes += bytes
         // A record retains its fetch response, with the aborted batches in it.
         retainedBytes += Math.max(bytes + OVERHEAD_BYTES * records.length, batch.sizeBytes)
-        this.offsets.set(batch.partition, batch.nextOffset)
+        this.#pass(batch, isData ? records.length : batchRecordCount(batch.bytes, 0))
         this.lastBatches.set(batch.partition, [batch.leaderEpoch, batch.nextOffset])
         isComplete = clock.monotonicMs() < deadlineMs
         if (!isComplete) break
@@ -73,14 +77,19 @@ export class RangeReader {
         retainedBytes = 0
         days.clear()
       }
-      // Transaction markers, and offsets that compaction has removed, are in no batch.
-      if (isComplete) for (const { partition, until } of ranges) this.offsets.set(partition, until)
+      // Offsets that compaction has removed are in no batch.
+      if (isComplete) for (const { partition, until } of ranges) this.#pass({ partition, nextOffset: until }, 0)
     } catch (error) {
       this.failure = error
     } finally {
       timer.cancel()
     }
     yield block
+  }
+
+  #pass({ partition, nextOffset }: { partition: number; nextOffset: number }, recordCount: number): void {
+    this.hasGaps ||= this.offsets.get(partition)! + recordCount < nextOffset
+    this.offsets.set(partition, nextOffset)
   }
 
   /** Takes back these records, which are the last ones that were yielded. */
@@ -94,10 +103,10 @@ export class RangeReader {
     const bufferBytesMax = Math.ceil(blockBytesMax / 2)
     const fetchBytesMax = Math.max(FETCH_BYTES_MIN, Math.floor(bufferBytesMax / client.connections.brokers.size))
     const sizes = { bufferBytesMax, fetchBytesMax, partitionBytesMax: Math.ceil(fetchBytesMax / 2) }
-    // Aborted batches are delivered, so that a long run of them counts as progress.
+    // Aborted batches and markers are delivered, so that they count as progress, and not as gaps.
     return AssignedConsumer.open(
       client,
-      { assignments, isolation: 'read_committed', marksAborted: true, ...sizes },
+      { assignments, isolation: 'read_committed', marksAborted: true, showsControl: true, ...sizes },
       { signal },
     )
   }

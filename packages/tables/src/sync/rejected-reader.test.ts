@@ -31,7 +31,7 @@ for (const kind of KINDS) {
         [undefined, 1n, 3n],
       ],
     )
-    await fixture.sync({ format: 'text', retriesRejected: true })
+    await fixture.sync({ format: 'text', skipsDecodingCheck: true, retriesRejected: true })
     assert.deepEqual(await offsetsOf(fixture), [[0, 1, 2, 3], []])
     assert.partialDeepStrictEqual(await fixture.sync(FIX), { commits: 0 })
   })
@@ -141,4 +141,16 @@ test('delete files in the table of rejected records stop a retry', async () => {
   await using fixture = await withRejected()
   await fixture.lake.addDeletes(0, 'orders_rejected')
   await assert.rejects(fixture.sync(FIX), /it has delete files/)
+})
+
+test('a rollback of a retry says that its records are in neither table', async () => {
+  await using fixture = await SyncFixture.start()
+  await fixture.commit([{ x: 1 }], [{ x: '2' }])
+  await fixture.sync({ columns: ['x=long'] })
+  const kept = currentSnapshot(await fixture.lake.metadata())!
+  await fixture.sync({ retriesRejected: true })
+  await fixture.lake.rollBackTo(kept)
+  await assert.rejects(fixture.sync(), /are in neither table/)
+  await fixture.sync({ afterRollback: 'replay' })
+  assert.ok(fixture.events().includes('table.retry-rolled-back'))
 })

@@ -5,17 +5,22 @@ import type { TableStatus } from '../table/topic-table.ts'
 import { checkedPlanOf } from './leader-epochs.ts'
 import { offsetCountOf, problemOf } from './read-plan.ts'
 import { extentOf } from './topic-extent.ts'
+import { unreadWarningOf } from './unread-tombstones.ts'
 
 export interface SyncStatus extends Omit<TableStatus, 'properties'> {
   /** The stable offsets that the table lacks, including those of markers and aborted records. Null if it cannot follow the topic. */
   readonly lag: number | null
+  /** Why the view of the newest rows may be wrong. */
+  readonly warning?: string
 }
 
 export async function syncStatusOf(
   table: TableStatus,
   { client, signal }: { readonly client: Client; readonly signal: AbortSignal },
 ): Promise<SyncStatus> {
-  const { properties: _, ...status } = table
+  const { properties: _, ...rest } = table
+  const warning = unreadWarningOf(table)
+  const status = { ...rest, ...(warning !== null && { warning }) }
   const { topic, name } = status
   const source = { client, topic, signal }
   try {

@@ -120,7 +120,7 @@ test('a forgotten --format stops a table of text', async () => {
   await using fixture = await SyncFixture.start()
   fixture.log.append(['one'])
   await fixture.sync({ format: 'text' })
-  await assert.rejects(fixture.commit(['two']), /Pass --format as before/)
+  await assert.rejects(fixture.commit(['two']), /Pass --format text as before/)
   await fixture.sync({ format: 'text' })
   assert.deepEqual(await fixture.column('_value'), ['one', 'two'])
 })
@@ -215,15 +215,15 @@ test('a truncation during a turn is noticed before its commit', async () => {
   assert.equal((await fixture.rows()).length, 2)
 })
 
-test('only a commit without any row advises another format, and a companion is announced', async () => {
+test('only a table without columns advises another format, and a companion is announced', async () => {
   await using fixture = await SyncFixture.start()
-  await fixture.commit([{ n: 1 }, 'text'], ['text'], [{ l: [1] }], [{ l: [0.5] }])
+  await fixture.commit(['text'], [{ n: 1 }], ['text'], [{ l: [1] }], [{ l: [0.5] }])
   const warnings = fixture.logger.lines.filter(({ level }) => level === 'warn')
   assert.deepEqual(
     warnings.map(({ fields, message }) => [fields['event'], message.includes('--format')]),
     [
-      ['table.rejected', false],
       ['table.rejected', true],
+      ['table.rejected', false],
       ['table.companion-added', false],
     ],
   )

@@ -4,6 +4,7 @@
  */
 import { errorMessageOf } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
+import { DAY_MS } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import type { RegistrySource } from '@ottla/sql/columns'
 import type { Change, Outgrown } from '../columns/evolution.ts'
@@ -11,17 +12,19 @@ import type { ValueFormat } from '../columns/record-decoder.ts'
 import { type Interruption, RecordWriter } from '../columns/record-writer.ts'
 import { retyped } from '../columns/retyping.ts'
 import { cannotState, type StatedType, withStatedType } from '../columns/stated-types.ts'
-import { LAYOUT, REJECTED_LAYOUT, tableColumnsOf } from '../columns/table-columns.ts'
+import { LAYOUT, REJECTED_LAYOUT, tableColumnsOf, valueColumnsIn } from '../columns/table-columns.ts'
 import { TableError } from '../format/table-error.ts'
 import { FILE_BYTES_MAX, ROW_GROUP_BYTES_MAX } from '../parquet/day-files.ts'
 import { mergeFiles } from '../parquet/merge-files.ts'
-import type { TableState, Tables, TopicTable } from '../table/topic-table.ts'
+import { READ_MS } from '../table/progress.ts'
+import type { RollbackRemedy, TableState, Tables, TopicTable } from '../table/topic-table.ts'
 import { restoreColumns, rewriteColumns } from './column-rewrite.ts'
 import { checkedPlanOf, divergenceOf, epochProperties } from './leader-epochs.ts'
 import { RangeReader } from './range-reader.ts'
 import { lostText, type OffsetRange, offsetCountOf, problemOf } from './read-plan.ts'
 import { rejectedBlocks } from './rejected-reader.ts'
 import { extentOf, finalOffsetsOf } from './topic-extent.ts'
+import { compactionOf, completeAsOf, UNREAD_PROPERTY, unreadWarningOf } from './unread-tombstones.ts'
 
 /** A turn ends after the block that reaches this number of files, because their descriptions are in memory until the commit. */
 const COMMIT_FILES_MAX = 500
@@ -40,7 +43,7 @@ export interface SyncOptions {
   readonly statedTypes?: readonly StatedType[] | undefined
   /** Whether each table first reads its rejected records again, once. */
   readonly retriesRejected?: boolean | undefined
-  readonly afterRollback?: 'replay' | 'skip' | undefined
+  readonly afterRollback?: RollbackRemedy | undefined
   readonly logger: Logger
   /** Ends the reading. What has been read is still committed. */
   readonly signal: AbortSignal
@@ -70,6 +73,8 @@ interface Plan {
   readonly topicId: string
   readonly ranges: readonly OffsetRange[]
   readonly lost: readonly OffsetRange[]
+  /** The ranges have all that was stable at this time. */
+  readonly asOfMs: number
 }
 
 export class TopicSync {
@@ -81,7 +86,9 @@ export class TopicSync {
   #hasStatedTypes = false
   #isRetryDue: boolean
   #table: TopicTable | null = null
-  #ends: ReadonlyMap<number, number> | null = null
+  #ends: { readonly offsets: ReadonlyMap<number, number>; readonly asOfMs: number } | null = null
+  /** Each process reports once that tombstones may be missing, and that it cannot find that out. */
+  readonly #reported = new Set<'unread' | 'denied'>()
   #maintenanceDueMs = Number.NEGATIVE_INFINITY
 
   constructor({ topic, table }: { readonly topic: string; readonly table: string }, options: SyncOptions) {
@@ -94,7 +101,6 @@ export class TopicSync {
 
   /** Returns whether the table has caught up. `sharers` is the number of turns that may run at once, and so share the memory. */
   async turn(sharers: number): Promise<boolean> {
-    const beganMs = this.#options.client.ports.clock.wallMs()
     const table = await this.#openTable()
     // The table comes first. Otherwise another writer could have passed the ends of the partitions.
     await table.refresh()
@@ -105,14 +111,17 @@ export class TopicSync {
     }
     const plan = await this.#plan(table.state)
     this.progress.lag = offsetCountOf(plan.ranges)
-    const isDue = this.progress.lag > 0 || plan.lost.length > 0 || table.state.topicId === null
+    const isAccepted = this.#options.skipsLost && UNREAD_PROPERTY in table.state.properties
+    if (!isAccepted) this.#reportUnread(table.state)
+    const isDue = this.progress.lag > 0 || plan.lost.length > 0 || table.state.topicId === null || isAccepted
     if (isDue && !(await this.#copy(table, { ...plan, sharers }))) return false
-    if (this.progress.lag === 0) this.progress.caughtUpMs = beganMs
+    if (this.progress.lag === 0) this.progress.caughtUpMs = plan.asOfMs
     return this.progress.lag === 0
   }
 
   /** Returns false if another writer has committed first. */
-  async #copy(table: TopicTable, { topicId, ranges, lost, sharers }: Plan & { sharers: number }): Promise<boolean> {
+  async #copy(table: TopicTable, plan: Plan & { sharers: number }): Promise<boolean> {
+    const { topicId, ranges, lost, sharers } = plan
     const { client, signal, commitIntervalMs, onProgress } = this.#options
     const { topic } = this.progress
     const base = table.state
@@ -135,7 +144,9 @@ export class TopicSync {
       const diverged = await divergenceOf(base, { client, topic })
       if (diverged !== null) throw new TableError(problemOf(diverged, this.progress)!, 'unusable')
       const written = await writer.finish()
-      const properties = { ...written.properties, ...epochProperties(base, reader.lastBatches) }
+      const tombstones = await this.#checkTombstones(base, { ...plan, lag, hasGaps: reader.hasGaps })
+      const properties = { ...written.properties, ...epochProperties(base, reader.lastBatches), ...tombstones }
+      await this.#reportKeys(writer)
       if ((await table.append({ base, topicId, offsets, ...written, properties })) === 'superseded') {
         this.progress.conflicts++
         return false
@@ -146,6 +157,54 @@ export class TopicSync {
     const isKnown = table.state === base || table.state.lastColumnId === writer.lastColumnId
     if (interruption !== null && isKnown) await this.#retype(table, interruption.outgrown)
     return true
+  }
+
+  /** Returns the properties that record how recently the table was complete, and whether tombstones may be missing. */
+  async #checkTombstones(
+    base: TableState,
+    { asOfMs, lag, hasGaps }: { asOfMs: number; lag: number; hasGaps: boolean },
+  ): Promise<Record<string, string | null>> {
+    const { client, skipsLost } = this.#options
+    // A new table lacks no tombstone of its own rows yet.
+    const sinceMs = base.topicId === null ? asOfMs : Math.max(completeAsOf(base) ?? 0, this.progress.caughtUpMs)
+    const read = { [READ_MS]: String(lag === 0 ? asOfMs : sinceMs), ...(skipsLost && { [UNREAD_PROPERTY]: null }) }
+    if (!hasGaps || base.topicId === null || UNREAD_PROPERTY in base.properties) return read
+    const settings = await compactionOf({ client, topic: this.progress.topic })
+    if (settings === null && !this.#reported.has('denied')) {
+      this.#reported.add('denied')
+      this.#logger.warn('Cannot read delete.retention.ms, and assumes one day. Allow DescribeConfigs on the topic', {
+        event: 'table.settings-denied',
+      })
+    }
+    if (client.ports.clock.wallMs() - sinceMs < (settings?.deleteRetentionMs ?? DAY_MS)) return read
+    const properties = { [UNREAD_PROPERTY]: String(sinceMs) }
+    this.#reportUnread({ properties })
+    return { ...properties, ...read }
+  }
+
+  #reportUnread(state: Pick<TableState, 'properties'>): void {
+    const warning = unreadWarningOf(state)
+    if (warning === null || this.#reported.has('unread')) return
+    this.#reported.add('unread')
+    this.#logger.warn(warning, { event: 'table.tombstones-unread' })
+  }
+
+  /** It precedes the commit, after which the table knows these keys, so that a kill cannot suppress it. */
+  async #reportKeys({ keys }: RecordWriter): Promise<void> {
+    const { formChange, hasFurtherSchema } = keys
+    if (formChange !== null) {
+      this.#logger.warn(
+        'The keys have other fields or types, so the view takes them for other rows. If they are the same rows, produce a tombstone for each earlier key, and produce its row again',
+        { event: 'table.keys-changed', change: formChange },
+      )
+    } else if (hasFurtherSchema) {
+      const settings = await compactionOf({ client: this.#options.client, topic: this.progress.topic })
+      if (settings?.isCompacted === false) return
+      this.#logger.warn(
+        'The keys have a further schema. Compaction compares bytes, so it keeps the earlier records of keys that are deleted from now on, and a table that is created later can show them. Keep this table, or take a new snapshot into a new topic',
+        { event: 'table.key-schema-changed' },
+      )
+    }
   }
 
   /** One commit takes all rejected records, so that it can replace the whole content of their table. */
@@ -160,6 +219,7 @@ export class TopicSync {
         const interruption = await writer.write(records)
         if (interruption !== null) return await this.#retype(table, interruption.outgrown)
       }
+      await this.#reportKeys(writer)
       const append = { base, topicId: base.topicId, offsets: base.offsets, retried, ...(await writer.finish()) }
       if ((await table.append(append)) === 'superseded') throw this.#overtaken('read the rejected records again')
       this.#committed(writer, { lag: this.progress.lag, lost: [] })
@@ -178,8 +238,7 @@ export class TopicSync {
       table,
       base,
       fileBytesMax: FILE_BYTES_MAX / sharers,
-      isRetry,
-      stopsFor: skipsDecodingCheck ? 'nothing' : isRetry ? 'other schema' : 'any',
+      stopsFor: skipsDecodingCheck ? 'nothing' : isRetry ? 'wrong rows' : 'any',
       // A retry cannot commit its first records alone, and so cannot retype a column that they have added.
       mayRewrite: (id) => !this.#fixedColumns.has(id) && (!isRetry || id <= base.lastColumnId),
     })
@@ -258,6 +317,7 @@ export class TopicSync {
       rejectedLayout: REJECTED_LAYOUT,
       afterRollback,
       restoreColumns,
+      onWarning: (text) => this.#logger.warn(text, { event: 'table.retry-rolled-back' }),
       signal,
     })
     return this.#table
@@ -266,9 +326,10 @@ export class TopicSync {
   async #plan(base: TableState): Promise<Plan> {
     const { client, signal, endsCaughtUp, skipsLost } = this.#options
     const source = { client, topic: this.progress.topic, signal }
+    const nowMs = client.ports.clock.wallMs()
     if (endsCaughtUp && this.#ends === null) {
       const { ends, heldBack } = await finalOffsetsOf(source)
-      this.#ends = ends
+      this.#ends = { offsets: ends, asOfMs: nowMs }
       if (heldBack > 0) {
         this.#logger.warn('An open transaction holds back the newest records. Run again after it has ended', {
           event: 'table.held-back',
@@ -282,10 +343,10 @@ export class TopicSync {
       throw new TableError(problemOf(plan, this.progress)!, 'unusable')
     const ends = this.#ends
     const ranges = plan.ranges.map(({ partition, from, until }) => {
-      const end = ends === null ? until : (ends.get(partition) ?? from)
+      const end = ends === null ? until : (ends.offsets.get(partition) ?? from)
       return { partition, from, until: Math.max(from, Math.min(until, end)) }
     })
-    return { topicId: extent.topicId, ranges, lost: plan.lost }
+    return { topicId: extent.topicId, ranges, lost: plan.lost, asOfMs: ends?.asOfMs ?? nowMs }
   }
 
   #committed(writer: RecordWriter, { lag, lost }: { lag: number; lost: readonly OffsetRange[] }): void {
@@ -304,7 +365,11 @@ export class TopicSync {
       })
     }
     if (firstRejection !== null) {
-      const advice = rows === 0 ? '. For a topic of text or bytes, pass --format and --retry-rejected' : ''
+      const hasColumns = valueColumnsIn(this.#table!.state.schema).length > 0
+      const ifUndecoded = hasColumns ? '' : '. For a topic of text or bytes, pass --format and --retry-rejected'
+      const advice = writer.hasMisfits
+        ? '. If a column has the wrong type, pass --column and --retry-rejected'
+        : ifUndecoded
       logger.warn(`Records do not fit the table. Find them in ${progress.table}_rejected${advice}`, {
         event: 'table.rejected',
         count: rejected,

@@ -50,8 +50,8 @@ test('a summary has the changes that are not zero, and the totals', async () => 
   assert.equal((await table.manifests(empty)).length, 1)
   const overwritten = await commit((draft) => table.overwriteSnapshot(draft, []))
   assert.deepEqual(
-    [overwritten.summary, await table.manifests(overwritten)],
-    [summaryOf('overwrite', { total: [0, 0] }), []],
+    [overwritten.summary, (await table.manifests(overwritten)).map((one) => one.deleted_files_count)],
+    [summaryOf('overwrite', { deleted: [2, 6], total: [0, 0] }), [2]],
   )
 })
 

@@ -6,6 +6,7 @@ import type { Catalog, TableVersion } from '../catalog/catalog.ts'
 import { normalUri, type Storage } from '../catalog/storage.ts'
 import { avroHeader } from '../format/avro-file.ts'
 import {
+  DATA,
   decodeManifestList,
   ENGINE,
   encodeManifestList,
@@ -54,12 +55,16 @@ export interface Draft extends ManifestOwner {
 
 interface SnapshotContent {
   readonly operation: 'append' | 'replace' | 'overwrite'
+  /** Whether the table has only the added files afterwards. */
+  readonly isWhole?: boolean
   readonly manifests: readonly ManifestFile[]
   readonly added: readonly FileSize[]
   readonly removed?: readonly FileSize[]
 }
 
 interface Replacement {
+  /** The specification reserves `replace`, the default, for files with unchanged data. */
+  readonly operation?: 'overwrite'
   readonly groups: readonly (readonly ManifestFile[])[]
   readonly added: readonly ListedFile[]
   readonly removed: ReadonlySet<string>
@@ -309,7 +314,8 @@ export class IcebergTable {
   }
 
   /** Writes a snapshot in which each group of manifests becomes one, and `added` takes the place of the files in `removed`. */
-  async replaceSnapshot(draft: Draft, { groups, added, removed: paths }: Replacement): Promise<Snapshot> {
+  async replaceSnapshot(draft: Draft, replacement: Replacement): Promise<Snapshot> {
+    const { operation = 'replace', groups, added, removed: paths } = replacement
     const removed: ListedFile[] = []
     const written: ManifestFile[] = []
     for (const group of groups) {
@@ -327,13 +333,25 @@ export class IcebergTable {
     assert(removed.length === paths.size, `A replacement of ${paths.size} files would remove ${removed.length}`)
     const replaced = new Set(groups.flat().map((one) => one.manifest_path))
     const kept = (await this.manifests(currentSnapshot(draft.base))).filter((one) => !replaced.has(one.manifest_path))
-    return await this.writeSnapshot(draft, { operation: 'replace', manifests: [...written, ...kept], added, removed })
+    return await this.writeSnapshot(draft, { operation, manifests: [...written, ...kept], added, removed })
   }
 
-  /** Writes a snapshot that has only these files. */
+  /** Writes a snapshot that has only these files. It lists the former ones as deleted, unless another engine has partitioned them otherwise. */
   async overwriteSnapshot(draft: Draft, added: readonly ListedFile[]): Promise<Snapshot> {
+    const removed: ListedFile[] = []
     const manifests = added.length === 0 ? [] : [await this.writeManifest(draft, { added })]
-    return await this.writeSnapshot(draft, { operation: 'overwrite', manifests, added })
+    const specId = daySpec(draft.base)['spec-id']
+    const fill = async (writer: ManifestWriter): Promise<void> => {
+      for (const manifest of await this.manifests(currentSnapshot(draft.base))) {
+        if (manifest.content !== DATA || manifest.partition_spec_id !== specId) continue
+        for (const entry of await this.entries(manifest)) {
+          removed.push(entry.data_file)
+          writer.remove(entry)
+        }
+      }
+    }
+    manifests.push(await this.writeManifest(draft, { added: [], fill }))
+    return await this.writeSnapshot(draft, { operation: 'overwrite', isWhole: true, manifests, added, removed })
   }
 
   async writeSnapshot(draft: Draft, content: SnapshotContent): Promise<Snapshot> {
@@ -360,14 +378,13 @@ export class IcebergTable {
 
 /** Engines plan joins by the totals. Those that the manifest list lacks are carried on from the parent, if it has them. */
 function summaryOf(
-  { operation, manifests, added, removed = [] }: SnapshotContent,
+  { operation, isWhole, manifests, added, removed = [] }: SnapshotContent,
   parent: Snapshot | null,
 ): Properties {
   const sum = (files: readonly FileSize[], field: keyof FileSize) =>
     files.reduce((total, file) => total + file[field], 0)
   const { rows, dataFiles, deleteFiles } = totalsOf(manifests)
-  const before = (name: string): number =>
-    parent === null || operation === 'overwrite' ? 0 : Number(parent.summary?.[name])
+  const before = (name: string): number => (parent === null || isWhole ? 0 : Number(parent.summary?.[name]))
   const changes = {
     'added-data-files': added.length,
     'added-records': sum(added, 'record_count'),
@@ -380,7 +397,8 @@ function summaryOf(
     'total-records': rows,
     'total-data-files': dataFiles,
     'total-delete-files': deleteFiles,
-    'total-files-size': before('total-files-size') + changes['added-files-size'] - changes['removed-files-size'],
+    'total-files-size':
+      before('total-files-size') + changes['added-files-size'] - (isWhole ? 0 : changes['removed-files-size']),
     'total-position-deletes': before('total-position-deletes'),
     'total-equality-deletes': before('total-equality-deletes'),
   }

@@ -12,6 +12,10 @@ import type { Draft } from './iceberg-table.ts'
 import type { Offsets } from './topic-table.ts'
 
 export const TOPIC = 'ottla.topic'
+/** The time up to which the offsets cover all that was appended to the topic. */
+export const READ_MS = 'ottla.read-ms'
+/** The sequence number of the last commit that has moved rejected records into the table. */
+export const RETRIED = 'ottla.retried'
 const TOPIC_ID = 'ottla.topic-id'
 const OFFSETS = 'ottla.offsets'
 const CHECKPOINT = 'ottla.checkpoint'

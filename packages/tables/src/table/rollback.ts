@@ -6,12 +6,23 @@ import { ancestry, currentSnapshot, type Snapshot, type TableMetadata } from '..
 import type { Schema } from '../format/schema.ts'
 import { TableError } from '../format/table-error.ts'
 import type { IcebergTable } from './iceberg-table.ts'
-import { checkpointIn, hasMarkOf, isForeign, lastForeignChange, type Progress, progressIn } from './progress.ts'
+import {
+  checkpointIn,
+  hasMarkOf,
+  isForeign,
+  lastForeignChange,
+  type Progress,
+  progressIn,
+  RETRIED,
+} from './progress.ts'
 
 export interface Rollback {
   /** Where each remedy continues, or null if it is not safe. */
   readonly replay: Progress | null
+  readonly 'force-replay': Progress | null
   readonly skip: Progress | null
+  /** What no remedy brings back. */
+  readonly warning: string | null
   /** The schema in which the restored snapshot was written. */
   readonly schema: Schema | undefined
   readonly error: TableError
@@ -51,13 +62,20 @@ export async function rollbackOf(table: IcebergTable, metadata: TableMetadata): 
   const cause = skip === null ? 'its offsets were changed, or an abandoned snapshot was restored' : 'it was rolled back'
   const advice = remedies.length > 0 ? `To continue, ${remedies.join(', or ')}` : "Restore the table's properties"
   const caveat = isDeleted
-    ? '. A replay is not possible, because it could bring back rows that another engine has deleted'
+    ? '. A replay is not possible, because it could bring back rows that another engine has deleted. If those deletions were the mistake, sync with --after-rollback force-replay'
     : ''
+  const warning =
+    Number(metadata.properties[RETRIED]) > (restored?.['sequence-number'] ?? 0)
+      ? `The records that a removed --retry-rejected has moved are in neither table. To get them back, roll "${table.name}_rejected" back too, and retry`
+      : null
+  const message = `Cannot write the table "${table.name}": ${cause}. ${advice}${caveat}${warning ? `. ${warning}` : ''}`
   return {
     replay,
+    'force-replay': kept,
+    warning,
     skip,
     schema: metadata.schemas.find((one) => one['schema-id'] === restored?.['schema-id']),
-    error: new TableError(`Cannot write the table "${table.name}": ${cause}. ${advice}${caveat}`, 'rolled-back'),
+    error: new TableError(message, 'rolled-back'),
   }
 }
 

@@ -269,6 +269,7 @@ for (const kind of KINDS) {
         assert.equal(problem!.match(/(?<=rollback )\w+|again/g)!.join(' '), remedies)
         const [replay] = await Promise.allSettled([lake.open({ afterRollback: 'replay' })])
         assert.equal(replay.status === 'fulfilled', remedies.includes('replay'), remedies)
+        if (replay.status === 'rejected') await lake.open({ afterRollback: 'force-replay' })
       }
     })
 

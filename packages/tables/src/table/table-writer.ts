@@ -9,7 +9,7 @@ import { CLEANED_MS } from './expiry.ts'
 import { standingOf } from './file-names.ts'
 import { IcebergTable, type TablePorts } from './iceberg-table.ts'
 import { plannedManifests } from './merge-plan.ts'
-import { advancing, isAtSameOffsets, progressIn, TOPIC } from './progress.ts'
+import { advancing, isAtSameOffsets, progressIn, READ_MS, RETRIED, TOPIC } from './progress.ts'
 import { RejectedTable } from './rejected-table.ts'
 import { rollbackOf } from './rollback.ts'
 import { storedFilesOf } from './stored-files.ts'
@@ -20,8 +20,8 @@ import type {
   MergeFiles,
   OpenOptions,
   RejectedRecords,
-  RestoreColumns,
   Rewrite,
+  RollbackRemedy,
   StoredFile,
   TableState,
   TopicTable,
@@ -49,7 +49,7 @@ export class TableWriter implements TopicTable {
   }
 
   static async open(name: string, options: OpenOptions, ports: TablePorts): Promise<TableWriter> {
-    const { topic, layout, rejectedLayout, afterRollback, restoreColumns } = options
+    const { topic, layout, rejectedLayout, afterRollback } = options
     const properties = { ...layout.properties, [TOPIC]: topic, [CLEANED_MS]: String(ports.clock.wallMs()) }
     const table = await IcebergTable.findOrCreate(name, { ...layout, properties }, ports)
     const owner = table.metadata.properties[TOPIC]
@@ -59,7 +59,7 @@ export class TableWriter implements TopicTable {
       throw table.unusable(`${what}. Sync "${topic}" into another table, warehouse or namespace`)
     }
     const writer = new TableWriter(table, rejectedLayout)
-    if (afterRollback !== undefined) await writer.#acceptRollback(afterRollback, restoreColumns)
+    if (afterRollback !== undefined) await writer.#acceptRollback(afterRollback, options)
     await writer.refresh()
     await ports.catalog.repair?.(name)
     return writer
@@ -118,7 +118,8 @@ export class TableWriter implements TopicTable {
       if (batch === null) return null
       const { draft, properties } = advancing(this.#table.draft(current, schema), append)
       const snapshot = await this.#table.appendSnapshot(draft, files.map(listedFile))
-      return { snapshot, properties: { ...batch, ...properties } }
+      const retried = append.retried && files.length > 0 ? { [RETRIED]: String(draft.sequence) } : {}
+      return { snapshot, properties: { ...batch, ...retried, ...properties } }
     })
   }
 
@@ -138,7 +139,12 @@ export class TableWriter implements TopicTable {
       )
       const removed = new Set(inputs.map(({ path }) => path))
       return {
-        snapshot: await table.replaceSnapshot(draft, { groups, added: outputs.map(listedFile), removed }),
+        snapshot: await table.replaceSnapshot(draft, {
+          operation: 'overwrite',
+          groups,
+          added: outputs.map(listedFile),
+          removed,
+        }),
         properties,
       }
     })
@@ -174,18 +180,20 @@ export class TableWriter implements TopicTable {
     return 'committed'
   }
 
-  async #acceptRollback(remedy: 'replay' | 'skip', restoreColumns?: RestoreColumns): Promise<void> {
+  async #acceptRollback(remedy: RollbackRemedy, { restoreColumns, onWarning }: OpenOptions): Promise<void> {
     const table = this.#table
     await table.commit(async (base) => {
       const rollback = await rollbackOf(table, base)
       if (rollback === null) return null
       const progress = rollback[remedy]
       if (progress === null) throw rollback.error
+      if (rollback.warning !== null) onWarning?.(rollback.warning)
       const columns = rollback.schema && restoreColumns?.(stateOf(base), rollback.schema)
       const schema = columns ? schemaWith(base, columns.schema.fields) : undefined
       const { draft, properties } = advancing(table.draft(base, schema), progress)
       const snapshot = await table.appendSnapshot(draft, [])
-      return { snapshot, schema, properties: { ...columns?.properties, ...properties } }
+      const outdated = { [RETRIED]: null, ...(remedy !== 'skip' && { [READ_MS]: null }) }
+      return { snapshot, schema, properties: { ...columns?.properties, ...outdated, ...properties } }
     })
   }
 
@@ -223,5 +231,17 @@ export function stateOf(metadata: TableMetadata): TableState {
   const pinnedIds = new Set(
     [...metadata['partition-specs'], ...order].flatMap(({ fields }) => fields.map((field) => field['source-id'])),
   )
-  return { ...progressIn(properties), snapshotId, schema: currentSchema(metadata), lastColumnId, pinnedIds, properties }
+  const historyMs = metadata.snapshots.reduce<number | undefined>(
+    (least, { 'timestamp-ms': ms }) => Math.min(least ?? ms, ms),
+    undefined,
+  )
+  return {
+    ...progressIn(properties),
+    snapshotId,
+    historyMs,
+    schema: currentSchema(metadata),
+    lastColumnId,
+    pinnedIds,
+    properties,
+  }
 }

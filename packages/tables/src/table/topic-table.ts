@@ -16,6 +16,8 @@ export interface Tables extends AsyncDisposable {
   find(name: string): Promise<{ readonly location: string; readonly state: TableState } | null>
 }
 
+export type RollbackRemedy = 'replay' | 'force-replay' | 'skip'
+
 export interface OpenOptions {
   /** The name of the topic. A table that was created for another topic, or by another program, is refused. */
   readonly topic: string
@@ -25,8 +27,11 @@ export interface OpenOptions {
   /**
    * Accepts a rollback that is found on opening. `replay` continues from the offsets of the current snapshot, and so writes the removed
    * records again. `skip` continues from the last committed offsets, and so leaves them out. A remedy that is not safe is rejected.
+   * `force-replay` also replays if that may bring back rows that another engine has deleted.
    */
-  readonly afterRollback?: 'replay' | 'skip' | undefined
+  readonly afterRollback?: RollbackRemedy | undefined
+  /** Gets what an accepted rollback leaves to do. */
+  readonly onWarning?: (text: string) => void
   readonly restoreColumns?: RestoreColumns
   /** Ends the waits between attempts to commit, and upkeep between its steps. */
   readonly signal?: AbortSignal | undefined
@@ -55,6 +60,8 @@ export interface TableState {
   readonly topicId: string | null
   readonly offsets: Offsets
   readonly snapshotId: SnapshotId | null
+  /** The time of the oldest snapshot, if there is one. */
+  readonly historyMs?: number | undefined
   readonly schema: Schema
   /** New fields take the ids above this one. */
   readonly lastColumnId: number
@@ -133,8 +140,8 @@ export interface Append {
   readonly retried?: Pick<RejectedRecords, 'snapshotId'> | undefined
   /** The new schema, if it has changed. */
   readonly schema?: StructType | undefined
-  /** Table properties to set in the same commit. */
-  readonly properties?: Readonly<Record<string, string>> | undefined
+  /** Table properties to set in the same commit. Null removes one. */
+  readonly properties?: Readonly<Record<string, string | null>> | undefined
 }
 
 export interface Rewrite extends Pick<Append, 'base' | 'properties'> {

@@ -78,7 +78,7 @@ export class RecordFixture {
     const connection = new RegistryConnection({ urls: ['http://registry'], login: null }, this.registry.request)
     const registry = { requestObject: connection.requestObject.bind(connection), isAssumed: true, advice: 'Advice' }
     const rejected = { schema: { ...REJECTED_LAYOUT.schema, 'schema-id': 0 }, files: this.store }
-    const table = { files: this.store, rejected: async () => rejected, async *storedFiles() {} }
+    const table = { files: this.store, rejected: async () => rejected }
     const { format, state: base, fileBytesMax } = this
     const timers = { sleep: async () => this.onSleep() }
     const writer = new RecordWriter({
@@ -89,7 +89,6 @@ export class RecordFixture {
       table,
       base,
       fileBytesMax,
-      isRetry: false,
       stopsFor: 'any',
       mayRewrite: () => false,
     })

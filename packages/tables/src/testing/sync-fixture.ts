@@ -4,10 +4,12 @@ import type { Client } from '@ottla/client'
 import { RegistryConnection } from '@ottla/client/registry'
 import { fakeCluster, metadataResponse, TOPIC_ID } from '@ottla/client/testing/fake-broker.ts'
 import { FakeRegistry } from '@ottla/client/testing/fake-registry.ts'
+import { errorCode } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
+import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import {
   assignOffset,
   BatchBuilder,
@@ -61,6 +63,11 @@ export class FakePartition {
     )
   }
 
+  /** Removes the batches that end at these offsets, as compaction does. */
+  remove(...offsets: readonly number[]): void {
+    this.batches.splice(0, Infinity, ...this.batches.filter((batch) => !offsets.includes(batchLastOffset(batch, 0))))
+  }
+
   #add(batch: Uint8Array): void {
     const bytes = Buffer.from(batch)
     assignOffset(bytes, 0, this.end, this.leaderEpoch)
@@ -80,6 +87,9 @@ export class SyncFixture implements AsyncDisposable {
   /** Runs before each fetch. A fetch returns one batch of each partition, unless this returns false. */
   onFetch: () => unknown = () => true
 
+  /** The topic's settings. Null denies them. */
+  settings: Record<string, string> | null = { 'cleanup.policy': 'delete', 'delete.retention.ms': '86400000' }
+
   static async start({
     partitions = 1,
     kind,
@@ -90,6 +100,18 @@ export class SyncFixture implements AsyncDisposable {
     const cluster = await fakeCluster({ partitions })
     const logs = Array.from({ length: partitions }, () => new FakePartition())
     serve(cluster, { logs, onFetch: () => fixture.onFetch() })
+    cluster.broker.on(DescribeConfigs, () => {
+      const configs = Object.entries(fixture.settings ?? {}).map(([name, value]) => ({
+        name,
+        value,
+        readOnly: false,
+        isSensitive: false,
+        synonyms: [],
+        documentation: null,
+      }))
+      const code = fixture.settings === null ? errorCode('TOPIC_AUTHORIZATION_FAILED') : 0
+      return { results: [{ errorCode: code, errorMessage: null, resourceType: 2, resourceName: 't', configs }] }
+    })
     const fixture = new SyncFixture(new Lake(kind), { cluster, client: await cluster.open(), logs })
     return fixture
   }

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { SyncFixture } from '../testing/sync-fixture.ts'
+
+const RETENTION_MS = 60_000
+const SETTINGS = { 'cleanup.policy': 'compact', 'delete.retention.ms': String(RETENTION_MS) }
+
+async function started(): Promise<SyncFixture> {
+  const fixture = await SyncFixture.start()
+  fixture.settings = SETTINGS
+  await fixture.commit([{ x: 1 }])
+  return fixture
+}
+
+/** Appends two records, of which compaction removes the first. */
+function appendGap({ log }: SyncFixture): void {
+  log.append([null])
+  log.append([{ x: 2 }])
+  log.remove(log.end - 2)
+}
+
+const warnings = (fixture: SyncFixture): number =>
+  fixture.events().filter((event) => event === 'table.tombstones-unread').length
+
+test('a gap after a pause is reported by each sync, until it is accepted', async () => {
+  await using fixture = await started()
+  appendGap(fixture)
+  await fixture.cluster.time.run(RETENTION_MS)
+  const counts = []
+  for (const skipsLost of [false, false, true, false]) {
+    await fixture.sync({ skipsLost })
+    counts.push(warnings(fixture))
+  }
+  assert.deepEqual(counts, [1, 2, 2, 2])
+})
+
+test('markers after a pause, a recent gap, and a gap after idle turns are no loss', async () => {
+  await using fixture = await started()
+  const { time } = fixture.cluster
+  fixture.log.appendMarker()
+  await time.run(RETENTION_MS)
+  await fixture.commit([{ x: 2 }])
+  appendGap(fixture)
+  await fixture.sync()
+  const sync = await fixture.topicSync({ endsCaughtUp: false })
+  await time.run(RETENTION_MS)
+  await fixture.until(sync.turn(1))
+  appendGap(fixture)
+  await fixture.until(sync.turn(1))
+  assert.deepEqual([warnings(fixture), (await fixture.rows()).length], [0, 4])
+})
+
+test('a sync that may not read the retention says so, and continues', async () => {
+  await using fixture = await started()
+  fixture.settings = null
+  appendGap(fixture)
+  assert.equal((await fixture.sync()).rows, 1)
+  assert.ok(fixture.events().includes('table.settings-denied'))
+})
