@@ -39,6 +39,34 @@ test('a global table is loaded before the first record, may exceed the cache, an
     )
   }))
 
+test('a global table has the newest row of a key that has moved to another partition', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const names = new TypedTopic('names', { value: formats.text })
+    await createTopics(fixture.client, [{ name: names.name, partitions: 2 }])
+    await using producer = new Producer(fixture.client)
+    const writes = [
+      ['a', 'old', 1],
+      ['b', 'old', 1],
+      ['c', 'old', 0],
+      ['a', 'new', 0],
+      ['b', null, 0],
+      ['c', 'new', 1],
+    ] as const
+    for (const [timestampMs, [key, value, partition]] of writes.entries())
+      await producer.send(names.name, { key, value, partition, timestampMs })
+    const app = new StreamsApp({ id: 'app' })
+    const table = app.globalTable('names', names)
+    app.stream(WORDS).to(COUNTS)
+    await using running = await app.start(fixture.options())
+    await fixture.send(['loaded'])
+    await fixture.untilOutput(1)
+    assert.deepEqual(await Promise.all(['a', 'b', 'c'].map((key) => running.query(table).get(key))), [
+      'new',
+      null,
+      'new',
+    ])
+  }))
+
 test('a left join with a global table keeps the key of the record, whatever the partition of the row', async () => {
   const fixture = new AppFixture(
     (app) => app.stream(LEFT).leftJoin('join', app.globalTable('rows', RIGHT), { on: String, combine: pair }),

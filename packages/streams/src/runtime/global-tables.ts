@@ -5,6 +5,7 @@
 import { deferred } from '@ottla/base'
 import { nextTurn } from '@ottla/base/time'
 import { listOffsets } from '@ottla/client'
+import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { GlobalTableDefinition } from '../topology.ts'
 import type { TaskHost } from './changelog-replay.ts'
 import { type PartitionReader, PartitionReaders } from './partition-readers.ts'
@@ -13,6 +14,16 @@ import { CachedStore } from './state/cached-store.ts'
 /** The global tables together may cache this fraction of `cacheBytesMax`, in addition to the tasks. */
 const CACHE_SHARE = 0.5
 const EVICTED_SHARE = 0.7
+/** The records that are applied in one turn of the event loop. */
+const STEP_RECORDS_MAX = 1_000
+
+interface Followed {
+  readonly reader: PartitionReader
+  /** The end of the partition at the start. */
+  readonly endOffset: number
+  /** The records of the current batch that are not applied yet, the last one first. */
+  left: ConsumerRecord[]
+}
 
 export class GlobalTables {
   readonly stores = new Map<string, CachedStore>()
@@ -60,19 +71,18 @@ export class GlobalTables {
     const partitions = await this.#open(table.topic)
     const target = { store, report: context.report.bind(context) }
     for (;;) {
-      for (const { reader } of partitions) {
-        const batch = reader.next()
-        if (batch !== null) await table.apply(batch.records(), target)
-        signal.throwIfAborted()
-      }
+      const records = inTimeOrder(partitions)
+      if (records.length > 0) await table.apply(records, target)
+      signal.throwIfAborted()
       await this.#save(store)
-      if (partitions.every(({ reader, endOffset }) => reader.nextOffset >= endOffset)) onLoaded()
-      const isWaiting = partitions.every(({ reader }) => reader.held === null)
+      if (partitions.every((one) => one.left.length === 0 && !isAwaited(one))) onLoaded()
+      const isStuck = partitions.some((one) => isAwaited(one) && one.reader.held === null)
+      const isWaiting = isStuck || partitions.every(({ reader, left }) => reader.held === null && left.length === 0)
       await (isWaiting ? this.#readers!.changes.wait({ signal }) : nextTurn(timers))
     }
   }
 
-  async #open(topic: string): Promise<{ reader: PartitionReader; endOffset: number }[]> {
+  async #open(topic: string): Promise<Followed[]> {
     const { context, layout } = this.#host
     const { signal } = this.#closing
     const { topicId, partitionCount: length } = layout.topics.get(topic)!
@@ -84,7 +94,11 @@ export class GlobalTables {
     const [starts, ends] = [await list('beginning'), await list('end')]
     signal.throwIfAborted()
     return starts.map(({ partition, offset }, index) => {
-      return { reader: this.#readers!.open({ topic, topicId, partition, offset }), endOffset: ends[index]!.offset }
+      return {
+        reader: this.#readers!.open({ topic, topicId, partition, offset }),
+        endOffset: ends[index]!.offset,
+        left: [],
+      }
     })
   }
 
@@ -96,4 +110,32 @@ export class GlobalTables {
     await state.flush(context.client.ports.timers, [store.copy])
     if (store.bytes > bytesMax) store.evict(bytesMax * EVICTED_SHARE)
   }
+}
+
+/** Whether the partition has records from before the start that were not read yet, and that may be older than all others. */
+function isAwaited({ reader, endOffset, left }: Followed): boolean {
+  return left.length === 0 && reader.nextOffset < endOffset
+}
+
+/**
+ * Takes the next records of all partitions, merged by timestamp. A new schema or a new partition count moves a key to another partition,
+ * and its older record must not overwrite the newer one.
+ */
+function inTimeOrder(partitions: readonly Followed[]): ConsumerRecord[] {
+  const refill = (one: Followed): void => {
+    if (one.left.length === 0) one.left = one.reader.next()?.records().toReversed() ?? []
+  }
+  partitions.forEach(refill)
+  const records: ConsumerRecord[] = []
+  if (partitions.some(isAwaited)) return records
+  const ready = partitions.filter(({ left }) => left.length > 0)
+  const timeOf = ({ left }: Followed): number => left.at(-1)!.timestampMs
+  while (ready.length > 0 && records.length < STEP_RECORDS_MAX) {
+    const oldest = ready.reduce((a, b) => (timeOf(b) < timeOf(a) ? b : a))
+    records.push(oldest.left.pop()!)
+    refill(oldest)
+    if (isAwaited(oldest)) break
+    if (oldest.left.length === 0) ready.splice(ready.indexOf(oldest), 1)
+  }
+  return records
 }
