@@ -35,6 +35,23 @@ export function restContract(name: string, fixture: MakeFixture, requests: RestR
 }
 
 function uploads(fixture: MakeFixture, { commits, part }: RestRequests): void {
+  test('an upload keeps its parts through an outage of a minute, and gives them up in the end', async (t) => {
+    const { server, store, timers } = await fixture(t)
+    const outage = (durationMs: number): void => {
+      const endMs = timers.nowMs + durationMs
+      const afterwards = (): void => {
+        if (timers.nowMs < endMs) server.failNext(fault)
+      }
+      const fault: Fault = { request: commits.large, kind: 'refuse', status: 503, afterwards }
+      server.failNext(fault)
+    }
+    outage(65_000)
+    await store.put('a', bytesSource(CONTENTS.large))
+    assert.ok((await store.get('a', WHOLE)).content.equals(CONTENTS.large))
+    outage(Number.POSITIVE_INFINITY)
+    await assert.rejects(store.put('a', bytesSource(CONTENTS.large)), { failure: 'unavailable' })
+  })
+
   for (const size of ['small', 'large'] as const) {
     const source = bytesSource(CONTENTS[size])
 

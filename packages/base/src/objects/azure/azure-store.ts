@@ -102,13 +102,15 @@ class AzureApi implements BucketApi {
       // Uncommitted blocks belong to the key, so two uploads with equal block IDs would mix their bytes.
       const blockid = btoa(upload.id + String(index).padStart(BLOCK_INDEX_DIGITS, '0'))
       const request = { query: { comp: 'block', blockid }, headers: { 'content-md5': await md5Of(content) } }
-      const { wasRetried } = await this.#client.send({ method: 'PUT', path, ...request, body: [content], signal })
+      const send = () => this.#client.send({ method: 'PUT', path, ...request, body: [content], signal })
+      const { wasRetried } = await upload.persist(send, { signal })
       return { blockid, wasRetried }
     })
     // Unlike `Uncommitted`, `Latest` also finds the blocks when a retry follows a commit whose response was lost.
     const list = blocks.map(({ blockid }) => `<Latest>${blockid}</Latest>`).join('')
     const xml = `<?xml version="1.0" encoding="utf-8"?><BlockList>${list}</BlockList>`
-    return await this.#commit(upload, Buffer.from(xml), { query: { comp: 'blocklist' } })
+    const commit = () => this.#commit(upload, Buffer.from(xml), { query: { comp: 'blocklist' } })
+    return await upload.persist(commit, { signal: upload.signal })
   }
 
   /** Sends the request that makes the blob visible. */

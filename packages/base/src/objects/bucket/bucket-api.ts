@@ -55,6 +55,14 @@ export interface UploadRequest {
     send: (part: Part) => Promise<T>,
     options?: { readonly isSerial: boolean },
   ): Promise<T[]>
+  /**
+   * Must wrap the request of each part, and the one that completes the upload. Once a part is stored, it repeats them through an outage.
+   * `isFinal` marks the errors that are transient for a new upload, but not for this one.
+   */
+  persist<T>(
+    request: () => Promise<T>,
+    options: { readonly signal: AbortSignal; readonly isFinal?: (error: RequestError) => boolean },
+  ): Promise<T>
 }
 
 export interface Part {

@@ -87,6 +87,7 @@ export class BucketStore implements ObjectStore {
         signal,
         isUrgent,
         buffers,
+        timers: this.#timers,
       }).run()
     })
   }

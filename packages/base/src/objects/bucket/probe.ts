@@ -103,11 +103,19 @@ export class Probe {
   }
 
   async #put(key: string, condition: Condition): Promise<string> {
-    const { buffers, signal } = this.#options
+    const { buffers, timers, signal } = this.#options
     if (this.#recent.has(key)) await this.#pause()
     this.#keys.add(key)
     const source = bytesSource(Buffer.alloc(1))
-    const version = await new Upload(this.#api, { key, source, condition, signal, isUrgent: false, buffers }).run()
+    const version = await new Upload(this.#api, {
+      key,
+      source,
+      condition,
+      signal,
+      isUrgent: false,
+      buffers,
+      timers,
+    }).run()
     this.#recent.add(key)
     return version
   }

@@ -6,6 +6,9 @@
  */
 import { randomUuid, systemRandom } from '../../random.ts'
 import { allocateForReads } from '../../read-memory.ts'
+import { systemClock } from '../../time/clock.ts'
+import { exponentialBackoffMs, retry } from '../../time/retry.ts'
+import type { Timers } from '../../time/timers.ts'
 import { type ObjectSource, ObjectSourceError, ObjectStoreError, readSource } from '../object-store.ts'
 import {
   ATTEMPTS_MAX,
@@ -20,6 +23,9 @@ import { mapUntilFailure } from './map-until-failure.ts'
 import { PART_BYTES, type PartBuffers } from './part-buffers.ts'
 
 const PARTS_AT_ONCE_MAX = 3
+/** How long a request is repeated before the upload gives up the parts that are stored. */
+const OUTAGE_MS_MAX = 90_000
+const OUTAGE_BACKOFF = { firstMs: 500, maxMs: 8_000 }
 
 export interface UploadOptions {
   readonly key: string
@@ -28,6 +34,7 @@ export interface UploadOptions {
   readonly signal: AbortSignal
   readonly isUrgent: boolean
   readonly buffers: PartBuffers
+  readonly timers: Pick<Timers, 'sleep'>
 }
 
 export class Upload {
@@ -36,6 +43,9 @@ export class Upload {
   readonly #id = randomUuid(systemRandom)
   /** Whether a failed attempt may have stored the object. */
   #mayHaveStored = false
+  #hasParts = false
+  /** Whether `#persist` has repeated a request, whose earlier attempt may still be reading its buffer. */
+  #hasRepeated = false
 
   constructor(api: BucketApi, options: UploadOptions) {
     this.#api = api
@@ -68,6 +78,7 @@ export class Upload {
         this.#mayHaveStored = true
       },
       sendParts: (send, options) => this.#sendParts(send, options?.isSerial ? 1 : PARTS_AT_ONCE_MAX),
+      persist: (send, options) => this.#persist(send, options),
     }
     if (!isUrgent && source.size > PART_BYTES) return await buffers.during(() => this.#api.putParts(request))
     const content = allocateForReads(source.size)
@@ -84,9 +95,30 @@ export class Upload {
         const content = buffer.subarray(0, source.size - position)
         signal.throwIfAborted()
         await readSource(source, content, position)
-        return await send({ index, position, content, signal })
+        const sent = await send({ index, position, content, signal })
+        this.#hasParts = true
+        return this.#hasRepeated ? { ...sent, wasRetried: true } : sent
       })
     return mapUntilFailure(indexes, sendPart, { atOnceMax, signal: this.#options.signal })
+  }
+
+  /** An upload without a stored part has nothing to lose, so it fails as soon as any other request does. */
+  #persist<T>(request: () => Promise<T>, { signal, isFinal }: Parameters<UploadRequest['persist']>[1]): Promise<T> {
+    let failedAtMs: number | undefined
+    let pausedMs = 0
+    return retry(request, {
+      timers: this.#options.timers,
+      signal,
+      backoffMs: (failures) => exponentialBackoffMs(failures, OUTAGE_BACKOFF),
+      canRetry: (error, failures) => {
+        if (!this.#hasParts || signal.aborted || !failedWith(error, 'unavailable') || isFinal?.(error)) return false
+        failedAtMs ??= systemClock.monotonicMs()
+        if (Math.max(pausedMs, systemClock.monotonicMs() - failedAtMs) >= OUTAGE_MS_MAX) return false
+        pausedMs += exponentialBackoffMs(failures, OUTAGE_BACKOFF)
+        this.#hasRepeated = true
+        return true
+      },
+    })
   }
 
   /**

@@ -33,6 +33,7 @@ function uploadOf(...replies: (Partial<Reply> & { wasRetried?: boolean })[]) {
     condition: { ifMatch: '3' },
     signal,
     onUnknownOutcome: () => {},
+    persist: (request) => request(),
     async sendParts(sendPart, options) {
       assert.equal(options?.isSerial, true)
       const sent = await Array.fromAsync(['a', 'b'].entries(), ([index, letter]) =>

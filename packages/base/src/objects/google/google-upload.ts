@@ -1,7 +1,7 @@
 /** The requests that store an object in Cloud Storage: a multipart request with the metadata and the content, or a resumable upload. */
 import { type Part, RequestError, requiredVersion, type SentPart, type UploadRequest } from '../bucket/bucket-api.ts'
 import { createMd5, md5Of, updateInSlices } from '../bucket/content-hash.ts'
-import { malformed, type Reply, ResponseError, type RestClient } from '../bucket/rest-client.ts'
+import { malformed, type Reply, ResponseError, type RestClient, type RestRequest } from '../bucket/rest-client.ts'
 
 export const UPLOAD_ID_NAME = 'ottla-upload'
 const JSON_TYPE = 'application/json; charset=UTF-8'
@@ -80,7 +80,7 @@ export class GoogleUpload {
     const { size, onUnknownOutcome } = this.#upload
     const end = position + content.length
     for (let start = position; ; ) {
-      const reply = await this.#client.send({
+      const request: RestRequest = {
         method: 'PUT',
         path: session,
         signal,
@@ -88,7 +88,8 @@ export class GoogleUpload {
         headers: { 'content-range': `bytes ${start}-${end - 1}/${size}`, 'x-goog-hash': hash },
         body: [content.subarray(start - position)],
         onUnknownOutcome: isLast ? onUnknownOutcome : undefined,
-      })
+      }
+      const reply = await this.#upload.persist(() => this.#client.send(request), { signal })
       const persisted = Number(/^bytes=0-(\d+)$/.exec(reply.headers.range ?? '')?.[1] ?? -1) + 1
       const isComplete = isLast ? reply.status !== RESUME_INCOMPLETE : persisted === end
       if (isComplete) return { reply, wasRetried: reply.wasRetried || start > position }

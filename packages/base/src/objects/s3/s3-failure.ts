@@ -5,14 +5,23 @@ interface S3Error {
   readonly name: string
   readonly message: string
   readonly code?: unknown
-  readonly $metadata?: { readonly httpStatusCode?: number }
+  readonly $retryable?: object
+  readonly $metadata?: { readonly httpStatusCode?: number; readonly clockSkewCorrected?: boolean }
 }
 
-/** Errors that are transient, although their HTTP status suggests a configuration problem. */
+const UPLOAD_GONE = ['NoSuchUpload', 'InvalidPart']
+/**
+ * Errors that are transient, although their HTTP status suggests a configuration problem. They may also come from STS, or from KMS with the
+ * prefix `KMS.`, and the SDK adds `Exception` to some. A test checks that they include all that the SDK retries.
+ */
 const TRANSIENT_ERRORS = new Set([
-  ...['RequestTimeout', 'RequestTimeTooSkewed', 'ExpiredToken', 'TokenRefreshRequired', 'OperationAborted'],
-  ...['NoSuchUpload', 'InvalidPart'],
+  ...UPLOAD_GONE,
+  ...['RequestTimeout', 'TimeoutError', 'OperationAborted', 'PriorRequestNotComplete', 'TransactionInProgress'],
+  ...['RequestTimeTooSkewed', 'RequestExpired', 'ExpiredToken', 'TokenRefreshRequired', 'IDPCommunicationError'],
+  ...['BadDigest', 'IncompleteBody', 'XAmzContentSHA256Mismatch', 'TemporaryRedirect', 'Redirect'],
+  ...['InternalError', 'ServiceUnavailable', 'KMSInternal', 'KeyUnavailable', 'DependencyTimeout'],
 ])
+const THROTTLED = /Throttl|SlowDown|TooManyRequests|^(?:Bandwidth|Request)?LimitExceeded|ThroughputExceeded/
 
 /** The error codes with which Ceph, MinIO and other stores report that they are full. S3 itself is never full. */
 const FULL = /(?:QuotaExceeded|StorageFull)$/
@@ -21,6 +30,11 @@ const INSUFFICIENT_STORAGE = 507
 /** Throws an error of the SDK as a RequestError. */
 export function rethrow(error: unknown): never {
   throw new RequestError(reasonOf(error), failureOf(error), { cause: error })
+}
+
+/** Whether the parts of a multipart upload are lost. */
+export function isUploadGone({ cause }: RequestError): boolean {
+  return UPLOAD_GONE.includes((cause as S3Error).name)
 }
 
 /** Returns 0 if there was no response. */
@@ -39,7 +53,19 @@ function failureOf(error: unknown): RequestFailure {
   if (name === 'ConditionalRequestConflict') return 'conflict'
   if (name === 'PreconditionFailed' || status === 412) return 'precondition-failed'
   if (FULL.test(name) || status === INSUFFICIENT_STORAGE) return 'full'
-  return TRANSIENT_ERRORS.has(name) ? 'unavailable' : failureOfStatus(status)
+  return isTransient(error as S3Error) ? 'unavailable' : failureOfStatus(status)
+}
+
+function isTransient({ name, message, $retryable, $metadata }: S3Error): boolean {
+  const code = name.replace(/^KMS\.|Exception$/g, '')
+  // STS reports an identity provider whose keys it cannot fetch like an invalid token.
+  if (code === 'InvalidIdentityToken') return /retrieve verification key/i.test(message)
+  return (
+    TRANSIENT_ERRORS.has(code) ||
+    THROTTLED.test(code) ||
+    $retryable !== undefined ||
+    $metadata?.clockSkewCorrected === true
+  )
 }
 
 /** Returns a readable reason: `AccessDenied: Access Denied (status 403)`. */

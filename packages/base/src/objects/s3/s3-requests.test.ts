@@ -75,6 +75,7 @@ test('a part is signed with its hash and says whether it was retried, and only a
     condition: {},
     signal,
     onUnknownOutcome: () => unknownCount++,
+    persist: (request) => request(),
     async sendParts(send) {
       const sent = await Array.fromAsync([0, 1], (index) =>
         send({ index, position: index, content: Buffer.of(index), signal }),
@@ -107,6 +108,7 @@ test('a failed upload gives up the removal of its parts at a time limit', async 
     condition: {},
     signal: new AbortController().signal,
     onUnknownOutcome: () => {},
+    persist: (request) => request(),
     sendParts: () => Promise.reject(new Error('no parts')),
   }
   await assert.rejects(putMultipart({ library, client, location }, upload), /no parts/)

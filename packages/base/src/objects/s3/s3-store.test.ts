@@ -299,6 +299,17 @@ describe('S3ObjectStore', () => {
     assert.equal(server.objects.size, 2)
   })
 
+  test('an upload keeps its parts when the SDK has given up on another part, or on the completion', async (t) => {
+    const { server, store } = await fixture(t)
+    // The SDK does not retry this error, so the test needs none of its pauses.
+    const refuse = (request: RegExp): Fault => ({ ...rejection(400, 'IncompleteBody'), request })
+    server.failNext(refuse(/partNumber=4/), refuse(/^POST.*uploadId/))
+    const content = Buffer.alloc(16_000_000, 'large')
+    await store.put('a', bytesSource(content))
+    assert.ok(server.objects.get('cluster-1/a')!.content.equals(content))
+    assert.equal(server.requests.filter((line) => /partNumber=1/.test(line)).length, 1)
+  })
+
   test('a failed multipart upload leaves no parts in the bucket, even if the store is being closed', async (t) => {
     const { server, store } = await fixture(t)
     const reached = Promise.withResolvers<void>()

@@ -10,7 +10,7 @@ import type {
 import { isRejection, requiredVersion, type UploadRequest } from '../bucket/bucket-api.ts'
 import { updateInSlices } from '../bucket/content-hash.ts'
 import type { S3Library, S3Location } from './s3-client.ts'
-import { rethrow, statusOf } from './s3-failure.ts'
+import { isUploadGone as isFinal, rethrow, statusOf } from './s3-failure.ts'
 
 export const UPLOAD_ID_HEADER = 'ottla-upload'
 /** Timeout for cleaning up after a failed upload. */
@@ -40,13 +40,20 @@ export async function putMultipart(access: S3Access, upload: UploadRequest): Pro
     const sent = await upload.sendParts(async ({ index, content, signal }) => {
       const command = new library.UploadPartCommand({ ...begun, PartNumber: index + 1, Body: content })
       await signContent(command, content)
-      const { ETag, $metadata } = await client.send(command, { abortSignal: signal }).catch(rethrow)
+      const { ETag, $metadata } = await upload.persist(
+        () => client.send(command, { abortSignal: signal }).catch(rethrow),
+        { signal, isFinal },
+      )
       return { part: { PartNumber: index + 1, ETag }, wasRetried: ($metadata.attempts ?? 1) > 1 }
     })
     const end = { ...begun, ...conditionsOf(upload), MultipartUpload: { Parts: sent.map(({ part }) => part) } }
     const complete = new library.CompleteMultipartUploadCommand(end)
     watchAttempts(complete, upload)
-    const { ETag } = await client.send(complete, { abortSignal: upload.signal }).catch(rethrow)
+    const { signal } = upload
+    const { ETag } = await upload.persist(() => client.send(complete, { abortSignal: signal }).catch(rethrow), {
+      signal,
+      isFinal,
+    })
     return requiredVersion(ETag, 'ETag')
   } catch (error) {
     // If the abort fails too, `removeUploads` removes the parts later.
