@@ -4,6 +4,7 @@ import { copyFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
 import { inspect } from 'node:util'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { systemClock } from '@ottla/base/time'
 import { CertificateAuthority } from '../../support/certificates.ts'
 import { needs } from '../../support/debian.ts'
 import { committed, committedInTheEnd } from '../../support/etcd-store.ts'
@@ -165,6 +166,21 @@ describe('access to PostgreSQL', await needs('postgresql', 'openssl'), () => {
     await using store = await opening
     proxy.disconnect()
     proxy.heal()
+    assert.deepEqual(await store.read(''), { revision: 0, entries: [] })
+  })
+
+  test('the opening waits for a database that takes 45 s to wake', async () => {
+    await using proxy = await TcpProxy.to(plain.port)
+    proxy.mute()
+    const url = `${postgresUrl(proxy.address, await plain.createSchema())}&sslmode=disable`
+    let sleptMs = 0
+    const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + sleptMs }
+    const opening = openPostgres(url, { clock })
+    await waitUntil('the first attempt', () => proxy.requestBytes > 0)
+    sleptMs = 45_000
+    proxy.disconnect()
+    proxy.heal()
+    await using store = await opening
     assert.deepEqual(await store.read(''), { revision: 0, entries: [] })
   })
 

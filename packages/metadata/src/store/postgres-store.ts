@@ -49,7 +49,7 @@ export interface PostgresStoreOptions {
   /** Default: `start`. */
   readonly purpose?: StorePurpose
   readonly historyRevisionsMax?: number
-  /** How long the opening and each read are retried while the server is unavailable. Default: 10 s, as with etcd. */
+  /** How long the opening and each read are retried while the server is unavailable. Default: 60 s for a broker's opening, otherwise 10 s. */
   readonly retryMsMax?: number
 }
 
@@ -59,6 +59,8 @@ const POLL_MS_MAX = 100
 /** The backoff after a failed request. */
 const RETRY_MS = 250
 const RETRY_MS_MAX = 10_000
+/** A serverless database that has paused wakes with the first connection. Aurora takes 15 s, and 30 s or more after a day. */
+const START_MS_MAX = 60_000
 const SWEEP_INTERVAL_MS = 500
 /** Shorter than a session, so that a broker leaves a former primary before its lease expires on the new one. */
 const SURVEY_INTERVAL_MS = 5_000
@@ -133,7 +135,23 @@ export class PostgresStore implements MetadataStore {
 
   async start(): Promise<void> {
     if (this.#options.purpose === 'inspect') return void (await this.read('~'))
-    await this.#retry(() => this.#install())
+    const { timers, logger, retryMsMax = START_MS_MAX } = this.#options
+    let reason = 'no response yet'
+    const notice = timers.after(RETRY_MS_MAX, () =>
+      logger.warn(
+        `PostgreSQL is not available yet, and the broker waits up to ${retryMsMax} ms. Unless the database is waking, check metadata.store`,
+        {
+          event: 'postgres.waiting',
+          reason,
+        },
+      ),
+    )
+    const install = () =>
+      this.#install().catch((error: Error) => {
+        reason = error.message
+        throw error
+      })
+    await this.#retry(install, { msMax: retryMsMax }).finally(() => notice.cancel())
     this.#leases.prepare()
     this.#background = Promise.all([this.#expireLeases(), this.#followPrimary()])
   }
@@ -145,12 +163,11 @@ export class PostgresStore implements MetadataStore {
   async read(prefix: string, { signal }: { signal?: AbortSignal } = {}): Promise<Snapshot> {
     assert(!this.#disposed.signal.aborted, 'Cannot read a disposed store')
     const mayBeEmpty = this.#options.purpose === 'inspect' && this.#seen === null
-    if (mayBeEmpty && !(await this.#retry(() => this.#channel.survey(), signal)).isInstalled)
+    if (mayBeEmpty && !(await this.#retry(() => this.#channel.survey(), { signal })).isInstalled)
       return { revision: 0, entries: [] }
-    const { head, rows } = await this.#retry(
-      () => this.#request({ op: 'read', prefix: encoded(prefix) }, { signal }),
+    const { head, rows } = await this.#retry(() => this.#request({ op: 'read', prefix: encoded(prefix) }, { signal }), {
       signal,
-    )
+    })
     const entryOf = ([key, value, revision]: EntryRow) => ({ key: decoded(key), value: decoded(value), revision })
     return { revision: head.latest!.revision, entries: (rows as EntryRow[]).map(entryOf) }
   }
@@ -230,9 +247,12 @@ export class PostgresStore implements MetadataStore {
   }
 
   /** A starting broker and a command end at their first error, so one lost or slow connection must not reach them. */
-  #retry<Result>(attempt: () => Promise<Result>, signal?: AbortSignal): Promise<Result> {
+  #retry<Result>(
+    attempt: () => Promise<Result>,
+    { signal, msMax }: { signal?: AbortSignal | undefined; msMax?: number },
+  ): Promise<Result> {
     const { clock, timers, retryMsMax = RETRY_MS_MAX } = this.#options
-    const deadline = { clock, atMs: clock.monotonicMs() + retryMsMax }
+    const deadline = { clock, atMs: clock.monotonicMs() + (msMax ?? retryMsMax) }
     const canRetry = (error: unknown): boolean =>
       postgresErrorOf(error)?.isMisconfigured === false && !this.#disposed.signal.aborted && signal?.aborted !== true
     return retry(attempt, { timers, deadline, canRetry, backoffMs: () => RETRY_MS })
