@@ -38,6 +38,7 @@ export { type Random, randomUuid, seededRandom, systemRandom } from './random.ts
 export { allocateForReads, readMemoryIn } from './read-memory.ts'
 export { isBytes, isError, isMap, isPromise, isSet } from './realms.ts'
 export { renewedIfEmpty } from './renewed-if-empty.ts'
+export { parseRequiredClaims, REQUIRED_CLAIMS_SYNTAX, type RequiredClaims, unmetClaim } from './required-claims.ts'
 export { SampledLimit, type SharedLimit } from './sampled-limit.ts'
 export { Semaphore } from './semaphore.ts'
 export { decodeText, markedEncoding, textEncoding } from './text-file-decoding.ts'

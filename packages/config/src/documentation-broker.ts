@@ -55,6 +55,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The issuer URL of the identity provider at which people sign in to the console, with OpenID Connect.',
   'console.oidc.logout.url':
     'The address at which a browser ends its session with the provider. By default, the end_session_endpoint that the provider publishes.',
+  'console.oidc.required.claims':
+    'The claims that the ID token of a sign-in must have, in the form of sasl.oauthbearer.required.claims.',
   'console.oidc.scope':
     'The scopes that the console requests, separated by spaces. The brokers must accept the resulting access token.',
   'console.read.only': 'Whether the console rejects all changes.',
@@ -259,6 +261,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'sasl.oauthbearer.jwks.endpoint.url': 'The URL of the JWKS with which the broker verifies tokens.',
   'sasl.oauthbearer.jwt.validator.class':
     "Kafka's own validator classes are accepted. Any other class is rejected on a listener with OAUTHBEARER.",
+  'sasl.oauthbearer.required.claims':
+    'The claims that a token must have, such as hd=example.com,email_verified=true. Repeat a name to accept several values.',
   'sasl.oauthbearer.scope.claim.name':
     'The claim that holds the scopes of a token. Blank or duplicate scopes are rejected; scopes grant no permissions.',
   'sasl.oauthbearer.sub.claim.name': 'The claim that holds the name of the principal.',

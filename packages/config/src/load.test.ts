@@ -616,6 +616,18 @@ test('warns about token claims that are not verified, and names the settings tha
   assert.match(reasons[1]!, /^sasl.oauthbearer.expected.issuer: .*: set it to the "iss" .*allow.unverified.issuer=true/)
 })
 
+test('a listener that admits any account of Google is reported', () => {
+  const google = {
+    ...OAUTH,
+    'sasl.oauthbearer.expected.issuer': 'https://accounts.google.com',
+    'sasl.oauthbearer.expected.audience': 'kafka',
+  }
+  const claims = 'sasl.oauthbearer.required.claims'
+  const reported = (more: Settings) => loadConfig({ overrides: { ...google, ...more } }).ignored.map(({ key }) => key)
+  assert.deepEqual([reported({}), reported({ [claims]: 'email_verified=true' })], [[claims], [claims]])
+  assert.deepEqual(reported({ [`listener.name.login.oauthbearer.${claims}`]: 'hd=example.com' }), [])
+})
+
 test('expected token claims may be set per listener or per mechanism', () => {
   for (const place of ['', 'listener.name.login.', 'listener.name.login.oauthbearer.']) {
     for (const [audience, value] of [

@@ -9,6 +9,8 @@ const TOPIC_DEFAULTS = OTTLA_TOPIC_KEYS.flatMap(({ type, defaultValue, valid, le
 
 /** The setting that names the claim with the groups of an OAuth token's user. */
 export const GROUPS_CLAIM = 'sasl.oauthbearer.groups.claim.name'
+/** The setting with the claims that a token must have. */
+export const REQUIRED_CLAIMS = 'sasl.oauthbearer.required.claims'
 
 export const BROKERS_PER_HOST_MAX = 64
 /** The difference between the ids of consecutive brokers of a host. */
@@ -37,6 +39,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   password('console.oidc.client.secret', null, { sensitive: true }),
   string('console.oidc.issuer', null),
   string('console.oidc.logout.url', null),
+  string('console.oidc.required.claims', null),
   string('console.oidc.scope', 'openid profile'),
   boolean('console.read.only', 'false'),
   password('console.schema.registry.token', null, { sensitive: true }),
@@ -81,6 +84,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   boolean('registry.allow.anonymous', 'false'),
   password('registry.token', null, { sensitive: true, valid: { nonEmpty: true } }),
   string(GROUPS_CLAIM, null, { valid: { nonEmpty: true } }),
+  string(REQUIRED_CLAIMS, null, { valid: { nonEmpty: true } }),
   boolean('socket.sendfile.enable', 'true'),
   // The principals are separated by semicolons, because a distinguished name contains commas.
   string('super.users', '', { valid: { nonNull: true } }),

@@ -1,11 +1,13 @@
 /** Validates the settings with which people sign in to the console, for `ottla start` and `ottla serve`. */
+import { parseRequiredClaims, REQUIRED_CLAIMS_SYNTAX } from '@ottla/base'
 
 const SECRET = 'console.oidc.client.secret'
 const REQUIRED = ['console.url', 'console.oidc.issuer', 'console.oidc.client.id', SECRET]
 const PARAMETERS = 'console.oidc.authorization.parameters'
 const AUTH_METHOD = 'console.oidc.client.auth.method'
 const LOGOUT_URL = 'console.oidc.logout.url'
-const OPTIONAL = ['console.oidc.scope', PARAMETERS, AUTH_METHOD, LOGOUT_URL]
+const CLAIMS = 'console.oidc.required.claims'
+const OPTIONAL = ['console.oidc.scope', CLAIMS, PARAMETERS, AUTH_METHOD, LOGOUT_URL]
 const AUTH_METHODS = ['client_secret_basic', 'client_secret_post']
 /** The parameters that the console sets itself, or that would replace its request or move the response out of the query. */
 const OWN_PARAMETER =
@@ -31,6 +33,8 @@ export function* signInProblems(
   }
   if (!missing.includes(SECRET) && text(SECRET).length < SECRET_LENGTH_MIN)
     yield `Cannot use "${SECRET}": expected at least ${SECRET_LENGTH_MIN} characters, because it also protects the cookies`
+  if (setting(CLAIMS) !== null && parseRequiredClaims(text(CLAIMS)) === null)
+    yield `Cannot use "${CLAIMS}": expected ${REQUIRED_CLAIMS_SYNTAX}`
   yield* optionProblems(text)
   if (!acceptsTokens)
     yield 'Cannot sign users in to the console: it needs a client listener with SASL and the mechanism OAUTHBEARER'

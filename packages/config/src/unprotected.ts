@@ -2,6 +2,7 @@
  * Finds security settings that have no effect: they are empty, lack a prerequisite, or refer to a listener or mechanism that the broker
  * does not have. Kafka configuration files may legitimately contain such settings, so they only cause warnings.
  */
+import { parseRequiredClaims } from '@ottla/base'
 import type { BrokerConfig } from './broker-config.ts'
 import {
   HTTP,
@@ -13,7 +14,7 @@ import {
   splitListenerKey,
   tokenListeners,
 } from './listener-settings.ts'
-import { GROUPS_CLAIM } from './ottla-keys.ts'
+import { GROUPS_CLAIM, REQUIRED_CLAIMS } from './ottla-keys.ts'
 import { BROKER_KEYS } from './tables.ts'
 import type { IgnoredKey } from './unsupported.ts'
 
@@ -23,7 +24,7 @@ const KEY_STORE = /^(listener\.name\.[^.]+\.)?ssl\.keystore\.(location|key)$/
 const OF_ENCRYPTION = /^ssl\.(truststore\.(location|certificates)|enabled\.protocols|cipher\.suites)$/
 const SASL_SETUP = /^(listener\.name\..+\.)?(sasl\.enabled\.mechanisms|sasl\.jaas\.config)$/
 const USERS = 'sasl.jaas.config'
-const OF_TOKENS = /^sasl\.oauthbearer\.(jwks|expected|allow|groups)\./
+const OF_TOKENS = /^sasl\.oauthbearer\.(jwks|expected|allow|groups|required)\./
 const OF_ALL_MECHANISMS = /^sasl\.(enabled\.mechanisms|server\.max\.receive\.size)$/
 const OF_PROVIDER = /^config\.providers\.([^.]+)\.(.+)$/
 const PROVIDER_SETTINGS = ['class', 'param.allowed.paths', 'param.allowlist.pattern']
@@ -52,6 +53,7 @@ export function unprotected(
     ...forNoListener(config, written, hasHttps),
     ...unusedPrincipalMappings(config, written),
     ...unverifiedTokenClaims(config),
+    ...anyGoogleAccount(config),
     ...tokenWithSasl(config),
     ...unusedProviderSettings(config, written),
   ]
@@ -220,7 +222,11 @@ function forNoListener(config: BrokerConfig, written: ReadonlyMap<string, string
   const uses: readonly (readonly [setting: RegExp, isUsed: boolean, reason: string])[] = [
     [OF_ENCRYPTION, hasTls || hasHttps, 'no listener has the protocol SSL or SASL_SSL, so nothing is encrypted'],
     [/^connections\.max\.reauth\.ms$/, mechanisms.size > 0, 'no listener uses SASL'],
-    [/^sasl\.oauthbearer\.(jwks|expected|groups)\./, mechanisms.has('oauthbearer'), 'no listener enables OAUTHBEARER'],
+    [
+      /^sasl\.oauthbearer\.(jwks|expected|groups|required)\./,
+      mechanisms.has('oauthbearer'),
+      'no listener enables OAUTHBEARER',
+    ],
     [/^sasl\.kerberos\.(service|principal)\./, mechanisms.has('gssapi'), 'no listener enables GSSAPI'],
     [
       /^delegation\.token\.secret\.key$/,
@@ -276,6 +282,26 @@ function unverifiedTokenClaims(config: BrokerConfig): Found[] {
   return CLAIMS.filter(([setting, allowed]) =>
     listeners.some(({ name }) => !textOf(name, setting) && textOf(name, allowed)?.toLowerCase() !== 'true'),
   ).map(([setting, , reason]) => [setting, reason])
+}
+
+/** Matches Google's issuer, the addresses of its keys, and its client ids. */
+const OF_GOOGLE = /accounts\.google\.com|googleapis\.com\/oauth2\/|\.apps\.googleusercontent\.com/
+
+/** All of Google's customers share one issuer, and their service accounts may choose any audience. So only a further claim limits who is admitted. */
+function anyGoogleAccount(config: BrokerConfig): Found[] {
+  const isOpen = config.listeners.some(({ name: listener }) => {
+    const textOf = (setting: string): string =>
+      config.mechanismText({ listener, mechanism: 'oauthbearer' }, setting) ?? ''
+    const ofProvider = ['expected.issuer', 'expected.audience', 'jwks.endpoint.url'].map((name) =>
+      textOf(`sasl.oauthbearer.${name}`),
+    )
+    const required = parseRequiredClaims(textOf(REQUIRED_CLAIMS))
+    const isLimited = ['hd', 'email', 'sub', 'azp'].some((name) => required?.has(name))
+    return mechanismsOf(config, listener).includes('oauthbearer') && OF_GOOGLE.test(ofProvider.join()) && !isLimited
+  })
+  const reason =
+    'it names no organization or account, and Google issues tokens with any audience to accounts of other organizations too: set it to hd=YOUR_DOMAIN'
+  return isOpen ? [[REQUIRED_CLAIMS, reason]] : []
 }
 
 /** Warns if `console.token` is ignored because of SASL. An operator may otherwise believe that the console requires the token as well. */

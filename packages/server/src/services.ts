@@ -39,6 +39,7 @@ const SIGN_IN_SETTINGS = [
   'oidc.scope',
   'oidc.authorization.parameters',
   'oidc.logout.url',
+  'oidc.required.claims',
 ]
 const CONSOLE_SETTINGS = [
   'read.only',

@@ -9,6 +9,7 @@
  * - With OpenID Connect, browsers sign in on the listeners that accept the provider's tokens.
  * - A plaintext `--http` address serves no service if all listeners use TLS.
  */
+import { parseRequiredClaims, type RequiredClaims } from '@ottla/base'
 import type { AccessPolicy, ClusterAddress, ServiceConfig } from './service-config.ts'
 import { originsIn } from './web-apps.ts'
 
@@ -47,6 +48,7 @@ export interface SignInSettings {
   readonly authMethod: string | null
   /** Replaces the provider's `end_session_endpoint`. */
   readonly logoutUrl: string | null
+  readonly requiredClaims: RequiredClaims
 }
 
 /** Returns null unless OpenID Connect is configured. The host has validated the settings. */
@@ -62,6 +64,7 @@ export function signInSettings(settings: ServiceConfig['settings']): SignInSetti
     parameters: new URLSearchParams(text('oidc.authorization.parameters')),
     authMethod: text('oidc.client.auth.method') || null,
     logoutUrl: text('oidc.logout.url') || null,
+    requiredClaims: parseRequiredClaims(text('oidc.required.claims')) ?? new Map(),
   }
 }
 

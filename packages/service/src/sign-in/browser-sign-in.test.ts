@@ -85,6 +85,7 @@ class World {
     this.#codes.delete(form.get('code')!)
     const challenge = createHash('sha256').update(form.get('code_verifier')!).digest('base64url')
     if (asked?.get('code_challenge') !== challenge) return reply(400, { error: 'invalid_grant' })
+    assert.deepEqual(form.getAll('resource'), asked.getAll('resource'))
     const claims = {
       iss: ISSUER,
       aud: 'console',
@@ -809,4 +810,49 @@ test('a path of 500 characters is kept, a longer one loses its query, and the ro
     pages,
     [path(500), '/a', '/', '/a/oidc/'].map((page) => SETTINGS.url + page),
   )
+})
+
+test('a sign-in needs the required claims, and an ID token that was issued to the console', async () => {
+  for (const [idClaims, status] of [
+    [{ hd: 'example.com', azp: 'console' }, 303],
+    [{ hd: 'example.com', azp: 'job' }, 400],
+    [{ hd: 'example.org' }, 403],
+    [{}, 403],
+  ] as const) {
+    const world = Object.assign(new World({ 'oidc.required.claims': 'hd=example.com' }), { idClaims })
+    assert.equal((await world.send(await world.begin())).status, status)
+  }
+})
+
+test('a prompt that the provider refuses is not repeated, and Google is asked for one that it has', async () => {
+  const asked = async (world: World) =>
+    new URL((await world.send('GET /oidc/sign-in')).headers!['location']!).searchParams
+  const world = new World()
+  await world.signIn()
+  await world.signOut()
+  for (const [error, prompt] of [
+    ['access_denied', 'login'],
+    ['invalid_request', null],
+  ]) {
+    await world.send(`GET /oidc/callback?error=${error}&state=${(await asked(world)).get('state')}`)
+    assert.equal((await asked(world)).get('prompt'), prompt)
+  }
+  const google = new World({ 'oidc.client.id': '1.apps.googleusercontent.com' })
+  await google.signOut()
+  assert.equal((await asked(google)).get('prompt'), 'select_account')
+})
+
+test('a sign-out without an ID token stays at the console if the provider would refuse it, or has already got it', async () => {
+  const world = new World()
+  await world.signIn()
+  assert.deepEqual([(await world.signOut()).origin, (await world.signOut()).pathname], [ISSUER, '/oidc/signed-out'])
+  world.metadata = { end_session_endpoint: `${ISSUER}/oauth2/default/v1/logout` }
+  for (const [audiences, origin] of [
+    [['kafka'], ISSUER],
+    [['console'], SETTINGS.url],
+  ] as const) {
+    world.audiences = audiences
+    await world.signIn()
+    assert.equal((await world.signOut()).origin, origin)
+  }
 })

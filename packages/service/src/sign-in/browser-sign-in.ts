@@ -13,7 +13,7 @@ import type { Caller } from '../service.ts'
 import type { ServiceRequest } from '../service-config.ts'
 import { type Attempt, Attempts, type StaleAttempt } from './attempts.ts'
 import { acceptedToken, type Brokers, isHarmless, isRejected } from './issued-tokens.ts'
-import { OpenIdProvider, STALE } from './openid-provider.ts'
+import { OpenIdProvider, REQUEST_REFUSED, STALE } from './openid-provider.ts'
 import { SealedCookies } from './sealed-cookies.ts'
 import {
   COOKIES_MAX,
@@ -215,7 +215,10 @@ export class BrowserSignIn {
       const response = mayRestart
         ? await this.#restart(visit, { next, mayRestart })
         : this.#failurePage(visit, error, next)
-      return { ...response, cookies: [used, ...(response.cookies ?? [])] }
+      // The provider may have refused `prompt=login`, and would then refuse each further attempt too.
+      const isRefused = error instanceof HttpError && error.code === REQUEST_REFUSED
+      const unmarked = isRefused ? this.#clear(cookies, SIGNED_OUT.name) : []
+      return { ...response, cookies: [used, ...unmarked, ...(response.cookies ?? [])] }
     }
   }
 
@@ -306,12 +309,16 @@ export class BrowserSignIn {
     const { session } = visit
     const returnUrl = `${this.#url}oidc/signed-out`
     const idToken = session?.idToken != null && (await isHarmless(session.idToken, visit)) ? session.idToken : null
-    const url = await this.#provider.signOutUrl({ idToken, returnUrl }).catch((error) => {
-      if (!(error instanceof HttpError)) throw error
-      const message = `Cannot end a user's session with the identity provider, which will ask for credentials instead: ${error.message}`
-      if (this.#mayWarn()) this.#logger.warn(message, { event: 'service.sign-out-incomplete' })
-      return null
-    })
+    // Another tab has already sent the browser to the provider, with the ID token.
+    const isRepeated = visit.sessions.length === 0 && visit.cookies.has(SIGNED_OUT.name)
+    const url = isRepeated
+      ? null
+      : await this.#provider.signOutUrl({ idToken, returnUrl }).catch((error) => {
+          if (!(error instanceof HttpError)) throw error
+          const message = `Cannot end a user's session with the identity provider, which will ask for credentials instead: ${error.message}`
+          if (this.#mayWarn()) this.#logger.warn(message, { event: 'service.sign-out-incomplete' })
+          return null
+        })
     if (session !== null) {
       const fields = { event: 'service.signed-out', user: session.user, address: visit.request.remoteAddress }
       this.#logger.info('A user has signed out of the console', fields)

@@ -1,5 +1,5 @@
 /** The console's side of OpenID Connect: discovery, the authorization code flow with PKCE, and the address for signing out. */
-import { errorMessageOf } from '@ottla/base'
+import { errorMessageOf, unmetClaim } from '@ottla/base'
 import { type HttpClient, ProviderUrlError, providerUrl } from '@ottla/base/http'
 import { NetworkError } from '@ottla/base/network'
 import type { Clock } from '@ottla/base/time'
@@ -34,6 +34,12 @@ export interface Tokens {
 
 /** The code of a sign-in whose authorization code, or whose sign-in page at Keycloak, has expired. Another attempt can succeed. */
 export const STALE = 'STALE_SIGN_IN'
+/** The code of an error with which the provider has answered the authorization request itself, and not the person's choice. */
+export const REQUEST_REFUSED = 'SIGN_IN_REQUEST_REFUSED'
+/** Google has no `prompt=login`, and shows an error page for it, from which the browser does not return. */
+const GOOGLE_CLIENT = /\.apps\.googleusercontent\.com$/
+/** Okta's endpoint responds with an error page unless it gets the ID token. */
+const NEEDS_ID_TOKEN = /\/oauth2\/(?:[^/]+\/)?v1\/logout$/
 const METADATA_AGE_MS_MAX = 10 * 60_000
 /** Anyone can cause a token request, by starting a sign-in and inventing a code. */
 export const TOKEN_REQUESTS_MAX = 100
@@ -61,7 +67,7 @@ export class OpenIdProvider {
     { state, nonce, codeChallenge }: Challenge,
     { asksAgain }: { readonly asksAgain: boolean },
   ): Promise<string> {
-    const { scope, redirectUri, parameters } = this.#options
+    const { scope, redirectUri, parameters, clientId } = this.#options
     const endpoint = new URL((await this.#currentServer()).authorization_endpoint!)
     // A parameter may be repeated, as `resource` of RFC 8707.
     for (const [name, value] of parameters) endpoint.searchParams.append(name, value)
@@ -74,7 +80,7 @@ export class OpenIdProvider {
       nonce,
       code_challenge: codeChallenge,
       code_challenge_method: 'S256',
-      ...(asksAgain && { prompt: 'login' }),
+      ...(asksAgain && { prompt: GOOGLE_CLIENT.test(clientId) ? 'select_account' : 'login' }),
     })
   }
 
@@ -99,7 +105,7 @@ export class OpenIdProvider {
   async signOutUrl({ idToken, returnUrl }: { idToken: string | null; returnUrl: string }): Promise<string | null> {
     const { end_session_endpoint: published } = await this.#currentServer()
     const endpoint = this.#options.logoutUrl ?? published
-    if (endpoint === undefined) return null
+    if (endpoint === undefined || (idToken === null && NEEDS_ID_TOKEN.test(endpoint))) return null
     const hint = idToken === null ? {} : { id_token_hint: idToken }
     // Amazon Cognito knows the return address only as `logout_uri`. Other providers ignore that parameter.
     return withQuery(endpoint, { ...this.#query, ...hint, post_logout_redirect_uri: returnUrl, logout_uri: returnUrl })
@@ -124,7 +130,8 @@ export class OpenIdProvider {
       callback,
       redirectUri,
       verifier,
-      this.#transport,
+      // RFC 8707 repeats the resources in the token request.
+      { ...this.#transport, additionalParameters: [...parameters].filter(([name]) => name === 'resource') },
     )
     // A person can remove `max_age` from the address, so the token must prove it (OpenID Connect Core, 3.1.3.7).
     const maxAge = parameters.get('max_age') ?? ''
@@ -132,7 +139,20 @@ export class OpenIdProvider {
     const tokens = await oauth.processAuthorizationCodeResponse(server, client, response, expected)
     // The library caches the keys for each metadata object. With a copy it fetches them anew, so a rotated key is known at once.
     await oauth.validateApplicationLevelSignature({ ...server }, response, this.#transport)
-    const { name, preferred_username: username, email } = oauth.getValidatedIdTokenClaims(tokens)!
+    const claims = oauth.getValidatedIdTokenClaims(tokens)!
+    // The library checks `azp` only if there are several audiences.
+    if ((claims.azp ?? client.client_id) !== client.client_id)
+      throw new HttpError(
+        400,
+        'The response of the identity provider is invalid: the ID token was issued to another client',
+      )
+    const unmet = unmetClaim(claims, this.#options.requiredClaims)
+    if (unmet !== undefined)
+      throw new HttpError(
+        403,
+        `This account may not sign in: its claim "${unmet}" is not as console.oidc.required.claims demands`,
+      )
+    const { name, preferred_username: username, email } = claims
     return {
       accessToken: tokens.access_token,
       idToken: tokens.id_token!,
@@ -216,11 +236,9 @@ function failureOf(error: unknown): unknown {
     const reason = [error.error, error.error_description].filter(Boolean).join(': ').slice(0, QUOTED_LENGTH_MAX)
     const isStale = error.error === 'invalid_grant' || error.error_description === 'authentication_expired'
     const advice = error.error === 'invalid_client' ? `. ${CLIENT_ADVICE}` : ''
-    return new HttpError(
-      400,
-      `The identity provider has refused the sign-in: ${reason}${advice}`,
-      isStale ? { code: STALE } : {},
-    )
+    const isOfRequest = error instanceof oauth.AuthorizationResponseError && error.error !== 'access_denied'
+    const options = isStale ? { code: STALE } : isOfRequest ? { code: REQUEST_REFUSED } : {}
+    return new HttpError(400, `The identity provider has refused the sign-in: ${reason}${advice}`, options)
   }
   if (error instanceof oauth.OperationProcessingError || error instanceof oauth.UnsupportedOperationError)
     return new HttpError(400, `The response of the identity provider is invalid: ${error.message}`)

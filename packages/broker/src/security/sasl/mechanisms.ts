@@ -74,7 +74,8 @@ async function oauth(options: SaslOptions): Promise<SaslMechanism> {
   const setting = (name: string): string | null => config().mechanismText({ listener, mechanism: OAUTH }, name)
   try {
     const handlerClass = config().ownListenerText(listener, `oauthbearer.${HANDLER_CLASS}`)
-    return configuredOauth({ ...options, setting, handlerClass })
+    const consoleId = config().text('console.oidc.client.id')?.trim()
+    return configuredOauth({ ...options, setting, handlerClass, consoleId })
   } catch (error) {
     if (!(error instanceof OauthSettingsError)) throw error
     throw unusable(listener, error.message)

@@ -1,13 +1,13 @@
 /** Creates a listener's OAUTHBEARER mechanism from Kafka's `sasl.oauthbearer.…` settings. */
 import { fileURLToPath } from 'node:url'
-import { parseJaas } from '@ottla/base'
+import { parseJaas, parseRequiredClaims, REQUIRED_CLAIMS_SYNTAX, type RequiredClaims } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
 import { httpRequest, ProviderUrlError, providerUrl } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import { NetworkError } from '@ottla/base/network'
 import type { Clock, Timers } from '@ottla/base/time'
 import { clientTls, TlsSettingsError } from '@ottla/base/tls'
-import { GROUPS_CLAIM, items } from '@ottla/config'
+import { GROUPS_CLAIM, items, REQUIRED_CLAIMS } from '@ottla/config'
 import { NO_GROUPS } from '../../authorizer.ts'
 import type { SaslMechanism } from '../mechanism.ts'
 import { KeySetError } from './json-web-token.ts'
@@ -20,6 +20,8 @@ export interface OauthSources {
   readonly setting: (name: string) => string | null
   /** The Java class that validates tokens, if a handler class is configured for this mechanism. */
   readonly handlerClass: string | null
+  /** The client id of the console, if people sign in to it. */
+  readonly consoleId?: string | undefined
   readonly files: Pick<Disk, 'readFile' | 'stat'>
   readonly clock: Clock
   readonly timers: Timers
@@ -55,9 +57,18 @@ export function configuredOauth(sources: OauthSources): SaslMechanism & Disposab
     clockSkewSeconds,
     subjectClaim: claimName(sources, 'sasl.oauthbearer.sub.claim.name'),
     scopeClaim: claimName(sources, 'sasl.oauthbearer.scope.claim.name'),
+    required: requiredClaimsOf(sources),
+    consoleId: sources.consoleId,
   }
   const groupsOf = groupsReader(sources)
   return oauthBearer({ keys: keysOf(sources), rules, groupsOf, clock })
+}
+
+function requiredClaimsOf({ setting }: OauthSources): RequiredClaims | undefined {
+  const text = setting(REQUIRED_CLAIMS)
+  const required = text === null ? undefined : parseRequiredClaims(text)
+  if (required === null) throw new OauthSettingsError(`${REQUIRED_CLAIMS}=${text} must be ${REQUIRED_CLAIMS_SYNTAX}`)
+  return required
 }
 
 function groupsReader(sources: OauthSources): OauthBearerOptions['groupsOf'] {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { parseRequiredClaims } from '@ottla/base'
 import { TokenError } from './json-web-token.ts'
 import { ownerOf, type TokenRules } from './token-rules.ts'
 
@@ -80,3 +81,32 @@ for (const [rule, claims, rules, endSeconds] of [
     assert.deepEqual(check(claims, rules), { user: 'ann', endMs: endSeconds * 1000 })
   })
 }
+
+test('a token needs one of the accepted values in each required claim', () => {
+  const required = parseRequiredClaims('hd=a.com, hd = b.com,email_verified=true')!
+  for (const hd of ['a.com', 'b.com', ['c.com', 'b.com']]) check({ hd, email_verified: true }, { required })
+  for (const hd of [undefined, null, '', 'A.com', 'a.com.c.com', [], [['a.com']], {}])
+    assert.throws(() => check({ hd, email_verified: true }, { required }), /in the required claim "hd"/)
+  assert.throws(() => check({ hd: 'a.com', email_verified: false }, { required }), /"email_verified"/)
+  for (const text of ['', 'hd', 'hd=', '=a', 'hd=a,', 'hd=a,b']) assert.equal(parseRequiredClaims(text), null, text)
+})
+
+test('an ID token for the console must have been issued to it, and access tokens of other clients are accepted', () => {
+  const rules = { audiences: ['console', 'kafka'], consoleId: 'console' }
+  const foreign = { aud: 'console', azp: 'job' }
+  for (const claims of [foreign, { ...foreign, aud: ['console', 'job'] }, { ...foreign, azp: 7 }])
+    assert.throws(() => check(claims, rules), /is an ID token for the console that was issued to/)
+  const accepted = [
+    { azp: 'console' },
+    { azp: undefined },
+    { aud: 'kafka' },
+    { aud: ['console', 'kafka'] },
+    { scope: 'a' },
+    { azpacr: '1' },
+  ]
+  for (const claims of accepted) check({ ...foreign, ...claims }, rules)
+  check(foreign, { audiences: ['console'] })
+  const listed = { ...rules, required: parseRequiredClaims('azp=console,azp=job')! }
+  check(foreign, listed)
+  assert.throws(() => check({ ...foreign, azp: 'other' }, listed), /in the required claim "azp"/)
+})

@@ -1,4 +1,8 @@
-/** Validates the token claims that are required for authentication. The rules are the same as in Kafka and its JWT library. */
+/**
+ * Validates the token claims that are required for authentication. The rules are those of Kafka and its JWT library, which have neither
+ * required claims nor a console.
+ */
+import { type RequiredClaims, unmetClaim } from '@ottla/base'
 import { formatIsoTime } from '@ottla/base/time'
 import { TokenError } from './json-web-token.ts'
 
@@ -12,7 +16,13 @@ export interface TokenRules {
   readonly clockSkewSeconds: number
   readonly subjectClaim: string
   readonly scopeClaim: string
+  readonly required?: RequiredClaims | undefined
+  /** The client id of the console, if people sign in to it. */
+  readonly consoleId?: string | undefined
 }
+
+/** Claims that no ID token has: those of RFC 9068, and of Okta's and Entra ID's access tokens. */
+const OF_ACCESS_TOKENS = ['scope', 'client_id', 'scp', 'azpacr']
 
 type Claims = Readonly<Record<string, unknown>>
 
@@ -23,6 +33,9 @@ export function ownerOf(claims: Claims, rules: TokenRules, nowMs: number): { use
   if (rules.issuer !== null && iss !== rules.issuer)
     throw wrong(`has issuer ${quoted(iss)}, expected ${quoted(rules.issuer)}`)
   checkAudience(claims['aud'] ?? undefined, rules)
+  checkAuthorizedParty(claims, rules)
+  const unmet = rules.required && unmetClaim(claims, rules.required)
+  if (unmet !== undefined) throw wrong(`has ${quoted(claims[unmet])} in the required claim "${unmet}"`)
   checkScopes(claims[rules.scopeClaim], rules.scopeClaim)
   const user = claims[rules.subjectClaim]
   if (typeof user !== 'string' || user.trim() === '') throw wrong(`has no user name in claim "${rules.subjectClaim}"`)
@@ -59,6 +72,23 @@ function checkAudience(aud: unknown, { audiences: expected, allowsAnyAudience }:
   if (named.every(isText) && expected.some((audience) => named.includes(audience))) return
   const hint = expected.length === 0 ? ', but sasl.oauthbearer.expected.audience is not set' : ''
   throw wrong(aud === undefined ? 'has no audience' : `has unexpected audience ${quoted(aud)}${hint}`)
+}
+
+/**
+ * An ID token for the console must have been issued to the console (OpenID Connect Core, 3.1.3.7). Its audience proves nothing, because
+ * Google lets any service account choose one. Access tokens have the `azp` of their caller. A required `azp` replaces this rule.
+ */
+function checkAuthorizedParty(claims: Claims, { consoleId, audiences, required, scopeClaim }: TokenRules): void {
+  const azp = claims['azp'] ?? consoleId
+  if (consoleId === undefined || azp === consoleId || required?.has('azp')) return
+  const named: readonly unknown[] = [claims['aud']].flat()
+  const isOnlyForConsole =
+    named.includes(consoleId) && !audiences.some((one) => one !== consoleId && named.includes(one))
+  const isAccessToken = [scopeClaim, ...OF_ACCESS_TOKENS].some((name) => claims[name] !== undefined)
+  if (!isOnlyForConsole || isAccessToken) return
+  throw wrong(
+    `is an ID token for the console that was issued to ${quoted(azp)}. To accept that party, list it and the console as azp in sasl.oauthbearer.required.claims`,
+  )
 }
 
 /** Rejects blank or duplicate scopes, as Kafka does. No particular scope is required. */
