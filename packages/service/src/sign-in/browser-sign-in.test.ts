@@ -787,7 +787,7 @@ test('warnings resume after a minute of monotonic time, also those of signing ou
   world.isProviderDown = true
   const warningsAfter = async (count: number): Promise<unknown[]> => {
     world.logger.lines.length = 0
-    for (let i = 0; i < count; i++) await world.send('POST /oidc/sign-out', { console })
+    for (let i = 0; i < count; i++) await world.send('POST /oidc/sign-out', { console, headers: { cookie: '' } })
     return world.logger.lines.map(({ fields }) => fields['event'])
   }
   assert.deepEqual(

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ObjectStoreError } from '@ottla/base/objects'
+import { currentSnapshot } from '../format/metadata.ts'
 import { intercepted, KINDS } from '../testing/lake.ts'
 import { SyncFixture } from '../testing/sync-fixture.ts'
 

@@ -266,9 +266,10 @@ for (const kind of KINDS) {
         const { lake, table, snapshots } = await filled()
         for (const step of steps) await step(lake, table, snapshots[2]!)
         const { problem } = (await (await lake.tables()).status('orders'))!
-        assert.equal(problem!.match(/(?<=rollback )\w+|again/g)!.join(' '), remedies)
+        assert.equal(problem!.match(/(?<=rollback )(?:skip|replay)|again/g)!.join(' '), remedies)
         const [replay] = await Promise.allSettled([lake.open({ afterRollback: 'replay' })])
         assert.equal(replay.status === 'fulfilled', remedies.includes('replay'), remedies)
+        assert.equal(problem!.includes('force-replay'), replay.status === 'rejected')
         if (replay.status === 'rejected') await lake.open({ afterRollback: 'force-replay' })
       }
     })

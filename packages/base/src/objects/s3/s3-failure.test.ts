@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { THROTTLING_ERROR_CODES, TRANSIENT_ERROR_CODES } from '@smithy/core/retry'
 import { rethrow } from './s3-failure.ts'
+
+// The SDK exports its classifiers, but not their lists.
+const LISTS = '../../../dist-es/submodules/retry/service-error-classification/constants.js'
+const { THROTTLING_ERROR_CODES, TRANSIENT_ERROR_CODES } = await import(new URL(LISTS, import.meta.resolve('@smithy/core/retry')).href)
 
 const failing =
   (name: string, more = {}) =>
