@@ -1,5 +1,6 @@
-/** Asks the brokers for the id of a topic, and for the offsets of its partitions. */
+/** Asks the brokers for the id of a topic, its settings of compaction, and the offsets of its partitions. */
 import { type Client, type Isolation, listOffsets } from '@ottla/client'
+import { describeConfigs } from '@ottla/client/admin'
 import type { TopicExtent } from './read-plan.ts'
 
 export interface TopicSource {
@@ -51,4 +52,19 @@ export async function finalOffsetsOf(source: TopicSource): Promise<{ ends: Map<n
       return { ends: new Map(first.partitions.map(({ partition }) => [partition, stableOf(partition)])), heldBack }
     await timers.sleep(POLL_MS, { signal: source.signal })
   }
+}
+
+interface CompactionSettings {
+  readonly isCompacted: boolean
+  readonly deleteRetentionMs: number
+}
+
+/** Returns null without the permission DescribeConfigs. It takes no signal, because a stopping process still commits. */
+export async function compactionOf({ client, topic }: Omit<TopicSource, 'signal'>): Promise<CompactionSettings | null> {
+  const names = ['cleanup.policy', 'delete.retention.ms']
+  const { error, entries } = (await describeConfigs(client, [{ type: 'topic', name: topic }], { names }))[0]!
+  if (error?.error === 'TOPIC_AUTHORIZATION_FAILED') return null
+  if (error !== null) throw error
+  const [policy, retention] = names.map((name) => entries.find((entry) => entry.name === name)?.value ?? '')
+  return { isCompacted: policy!.includes('compact'), deleteRetentionMs: Number(retention) }
 }

@@ -4,7 +4,6 @@
  */
 import { errorMessageOf } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
-import { DAY_MS } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import type { RegistrySource } from '@ottla/sql/columns'
 import type { Change, Outgrown } from '../columns/evolution.ts'
@@ -16,15 +15,14 @@ import { LAYOUT, REJECTED_LAYOUT, tableColumnsOf, valueColumnsIn } from '../colu
 import { TableError } from '../format/table-error.ts'
 import { FILE_BYTES_MAX, ROW_GROUP_BYTES_MAX } from '../parquet/day-files.ts'
 import { mergeFiles } from '../parquet/merge-files.ts'
-import { READ_MS } from '../table/progress.ts'
 import type { RollbackRemedy, TableState, Tables, TopicTable } from '../table/topic-table.ts'
 import { restoreColumns, rewriteColumns } from './column-rewrite.ts'
 import { checkedPlanOf, divergenceOf, epochProperties } from './leader-epochs.ts'
 import { RangeReader } from './range-reader.ts'
 import { lostText, type OffsetRange, offsetCountOf, problemOf } from './read-plan.ts'
 import { rejectedBlocks } from './rejected-reader.ts'
-import { extentOf, finalOffsetsOf } from './topic-extent.ts'
-import { compactionOf, completeAsOf, UNREAD_PROPERTY, unreadWarningOf } from './unread-tombstones.ts'
+import { compactionOf, extentOf, finalOffsetsOf } from './topic-extent.ts'
+import { UnreadTombstones } from './unread-tombstones.ts'
 
 /** A turn ends after the block that reaches this number of files, because their descriptions are in memory until the commit. */
 const COMMIT_FILES_MAX = 500
@@ -81,14 +79,13 @@ export class TopicSync {
   readonly progress: SyncProgress
   readonly #options: SyncOptions
   readonly #logger: Logger
+  readonly #tombstones: UnreadTombstones
   /** The columns that could not be retyped. */
   readonly #fixedColumns = new Set<number>()
   #hasStatedTypes = false
   #isRetryDue: boolean
   #table: TopicTable | null = null
   #ends: { readonly offsets: ReadonlyMap<number, number>; readonly asOfMs: number } | null = null
-  /** Each process reports once that tombstones may be missing, and that it cannot find that out. */
-  readonly #reported = new Set<'unread' | 'denied'>()
   #maintenanceDueMs = Number.NEGATIVE_INFINITY
 
   constructor({ topic, table }: { readonly topic: string; readonly table: string }, options: SyncOptions) {
@@ -97,6 +94,7 @@ export class TopicSync {
     this.#options = options
     this.#isRetryDue = options.retriesRejected === true
     this.#logger = options.logger.child({ table })
+    this.#tombstones = new UnreadTombstones({ ...options, topic, logger: this.#logger })
   }
 
   /** Returns whether the table has caught up. `sharers` is the number of turns that may run at once, and so share the memory. */
@@ -111,8 +109,7 @@ export class TopicSync {
     }
     const plan = await this.#plan(table.state)
     this.progress.lag = offsetCountOf(plan.ranges)
-    const isAccepted = this.#options.skipsLost && UNREAD_PROPERTY in table.state.properties
-    if (!isAccepted) this.#reportUnread(table.state)
+    const isAccepted = this.#tombstones.recall(table.state) === 'accepted'
     const isDue = this.progress.lag > 0 || plan.lost.length > 0 || table.state.topicId === null || isAccepted
     if (isDue && !(await this.#copy(table, { ...plan, sharers }))) return false
     if (this.progress.lag === 0) this.progress.caughtUpMs = plan.asOfMs
@@ -144,7 +141,12 @@ export class TopicSync {
       const diverged = await divergenceOf(base, { client, topic })
       if (diverged !== null) throw new TableError(problemOf(diverged, this.progress)!, 'unusable')
       const written = await writer.finish()
-      const tombstones = await this.#checkTombstones(base, { ...plan, lag, hasGaps: reader.hasGaps })
+      const tombstones = await this.#tombstones.check(base, {
+        asOfMs: plan.asOfMs,
+        caughtUpMs: this.progress.caughtUpMs,
+        lag,
+        hasGaps: reader.hasGaps,
+      })
       const properties = { ...written.properties, ...epochProperties(base, reader.lastBatches), ...tombstones }
       await this.#reportKeys(writer)
       if ((await table.append({ base, topicId, offsets, ...written, properties })) === 'superseded') {
@@ -157,36 +159,6 @@ export class TopicSync {
     const isKnown = table.state === base || table.state.lastColumnId === writer.lastColumnId
     if (interruption !== null && isKnown) await this.#retype(table, interruption.outgrown)
     return true
-  }
-
-  /** Returns the properties that record how recently the table was complete, and whether tombstones may be missing. */
-  async #checkTombstones(
-    base: TableState,
-    { asOfMs, lag, hasGaps }: { asOfMs: number; lag: number; hasGaps: boolean },
-  ): Promise<Record<string, string | null>> {
-    const { client, skipsLost } = this.#options
-    // A new table lacks no tombstone of its own rows yet.
-    const sinceMs = base.topicId === null ? asOfMs : Math.max(completeAsOf(base) ?? 0, this.progress.caughtUpMs)
-    const read = { [READ_MS]: String(lag === 0 ? asOfMs : sinceMs), ...(skipsLost && { [UNREAD_PROPERTY]: null }) }
-    if (!hasGaps || base.topicId === null || UNREAD_PROPERTY in base.properties) return read
-    const settings = await compactionOf({ client, topic: this.progress.topic })
-    if (settings === null && !this.#reported.has('denied')) {
-      this.#reported.add('denied')
-      this.#logger.warn('Cannot read delete.retention.ms, and assumes one day. Allow DescribeConfigs on the topic', {
-        event: 'table.settings-denied',
-      })
-    }
-    if (client.ports.clock.wallMs() - sinceMs < (settings?.deleteRetentionMs ?? DAY_MS)) return read
-    const properties = { [UNREAD_PROPERTY]: String(sinceMs) }
-    this.#reportUnread({ properties })
-    return { ...properties, ...read }
-  }
-
-  #reportUnread(state: Pick<TableState, 'properties'>): void {
-    const warning = unreadWarningOf(state)
-    if (warning === null || this.#reported.has('unread')) return
-    this.#reported.add('unread')
-    this.#logger.warn(warning, { event: 'table.tombstones-unread' })
   }
 
   /** It precedes the commit, after which the table knows these keys, so that a kill cannot suppress it. */

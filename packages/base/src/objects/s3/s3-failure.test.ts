@@ -4,7 +4,9 @@ import { rethrow } from './s3-failure.ts'
 
 // The SDK exports its classifiers, but not their lists.
 const LISTS = '../../../dist-es/submodules/retry/service-error-classification/constants.js'
-const { THROTTLING_ERROR_CODES, TRANSIENT_ERROR_CODES } = await import(new URL(LISTS, import.meta.resolve('@smithy/core/retry')).href)
+const { THROTTLING_ERROR_CODES, TRANSIENT_ERROR_CODES } = await import(
+  new URL(LISTS, import.meta.resolve('@smithy/core/retry')).href
+)
 
 const failing =
   (name: string, more = {}) =>
