@@ -52,7 +52,7 @@ async function change(sql: string): Promise<string[]> {
   await psql(sql)
   const expected = rowsOf(await psql(`select ${ROW} from orders`))
   const query = `select ${ROW} from (select unnest(payload.after) from latest."${TOPIC}")`
-  const latest = async () => rowsOf(await ottla(['sql', query, '--format', 'csv']).catch(() => ''))
+  const latest = async () => rowsOf(await ottla(['sql', query, '--format', 'csv', '--allow-missing']).catch(() => ''))
   await waitUntil('latest to equal the database', async () => isDeepStrictEqual(await latest(), expected), WAIT)
   return expected
 }
@@ -103,7 +103,7 @@ const EVENTS: Readonly<Record<number, () => Promise<unknown>>> = {
   4: loseTombstone,
   7: () => psql('alter table orders alter id type bigint'),
   9: () => psql('alter table orders alter amount type bigint'),
-  11: () => ottla(['produce', TOPIC], { file: 'not JSON\n' }),
+  11: () => ottla(['produce', TOPIC, '--key', 'stray'], { file: 'not JSON\n' }),
   13: () => psql('alter table orders alter amount type double precision'),
 }
 

@@ -96,7 +96,7 @@ export class RecordFixture {
     const { files, rejectedFiles = [], schema, properties } = await writer.finish()
     this.files.push(...files)
     this.rejectedFiles.push(...rejectedFiles)
-    this.state = { ...base, properties: { ...base.properties, ...properties } }
+    this.state = { ...base, properties: { ...base.properties, ...(properties as TableState['properties']) } }
     if (schema !== undefined) this.alter(() => schema.fields)
   }
 

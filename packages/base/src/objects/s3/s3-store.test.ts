@@ -307,7 +307,7 @@ describe('S3ObjectStore', () => {
     const content = Buffer.alloc(16_000_000, 'large')
     await store.put('a', bytesSource(content))
     assert.ok(server.objects.get('cluster-1/a')!.content.equals(content))
-    assert.equal(server.requests.filter((line) => /partNumber=1/.test(line)).length, 1)
+    assert.equal(server.requests.filter(({ line }) => /partNumber=1/.test(line)).length, 1)
   })
 
   test('a failed multipart upload leaves no parts in the bucket, even if the store is being closed', async (t) => {
