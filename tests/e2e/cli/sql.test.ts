@@ -606,7 +606,10 @@ test('the latest-value view compares keys by value, also if a new schema has mov
     return (id: number) => encode({ [name]: type === 'long' ? BigInt(id) : id })
   }
   const connect = (type: string) => (id: number) =>
-    JSON.stringify({ schema: { type: 'struct', fields: [{ type, field: 'id' }] }, payload: { id } })
+    JSON.stringify({
+      schema: { type: 'struct', optional: false, fields: [{ type, optional: false, field: 'id' }] },
+      payload: { id },
+    })
   for (const [topic, before, later] of [
     ['moved', avro('int'), avro('long')],
     ['moved_json', connect('int32'), connect('int64')],

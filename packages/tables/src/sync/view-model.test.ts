@@ -142,9 +142,12 @@ class Model {
     ]
     const members = [
       { ...connectStruct(this.#value), optional: true, field: 'after' },
-      { type: 'string', field: 'op' },
+      { type: 'string', optional: false, field: 'op' },
     ]
-    const schemas = { avro: { type: 'record', name: 'Event', fields }, connect: { type: 'struct', fields: members } }
+    const schemas = {
+      avro: { type: 'record', name: 'Event', fields },
+      connect: { type: 'struct', optional: false, fields: members },
+    }
     return this.#encoded({ after, op }, { part: 'value', ...schemas })
   }
 
@@ -272,7 +275,8 @@ function avroRecord(name: string, columns: readonly Column[]): object {
 }
 
 function connectStruct(columns: readonly Column[]): object {
-  return { type: 'struct', fields: columns.map(([field, type]) => ({ type: CONNECT_TYPES[type as 'int'], field })) }
+  const fields = columns.map(([field, type]) => ({ type: CONNECT_TYPES[type as 'int'], optional: false, field }))
+  return { type: 'struct', optional: false, fields }
 }
 
 function structureOf(type: Type): unknown {
@@ -283,7 +287,7 @@ function structureOf(type: Type): unknown {
 }
 
 test('the view equals the database, or the sync has said why not', async () => {
-  await eachSeed({ file: import.meta.url, count: IS_LONG_RUN ? 60 : 1 }, async (seed) => {
+  await eachSeed({ file: import.meta.url, count: IS_LONG_RUN ? 60 : 2 }, async (seed) => {
     await using fixture = await SyncFixture.start({ partitions: PARTITIONS })
     await new Model(fixture, seed).run()
   })
