@@ -126,7 +126,10 @@ export class PendingRequests {
     if (this.#timer !== null && this.#timerMs <= deadlineMs) return
     this.#timer?.cancel()
     this.#timerMs = deadlineMs
-    this.#timer = this.#options.timers.after(Math.max(0, deadlineMs - this.#nowMs), () => this.#onTimer())
+    const leftMs = deadlineMs - this.#nowMs
+    // After a stall, rounding can leave a rest that is too small to advance a simulated clock.
+    const delayMs = leftMs > 0 ? Math.max(leftMs, 0.001) : 0
+    this.#timer = this.#options.timers.after(delayMs, () => this.#onTimer())
   }
 
   /** Removes and returns all requests, so that the caller can fail them. */
