@@ -10,6 +10,8 @@ export interface BalancedBroker {
    * free space, in which case there is no limit.
    */
   readonly freeBytes?: number
+  /** The size of the largest replica that may be copied to it, if that is less: a replica must fit into one log directory. */
+  readonly replicaBytesMax?: number
   /** Brokers with the same value share their free space. */
   readonly disk?: string
 }
@@ -40,8 +42,10 @@ export interface BalancedPartition {
   readonly isMoving: boolean
   /** Whether its replicas must not be copied only to make the brokers more even. */
   readonly isPinned?: boolean
-  /** The replicas that are not in the ISR. */
+  /** The replicas that are not in the ISR, or are offline. */
   readonly lagging?: readonly number[]
+  /** The replicas on running brokers whose log or log directory has failed. */
+  readonly offline?: readonly number[]
   /**
    * The ISR, for internal topics only. Internal topics gain replicas automatically when brokers join, so a replica may stay on a drained
    * broker if no other broker can host it.
@@ -54,5 +58,11 @@ export interface ClusterState {
   readonly brokers: readonly BalancedBroker[]
   /** The host of each registered broker by its id, including the stopped ones. If omitted, only those of `brokers` are known. */
   readonly hosts?: ReadonlyMap<number, string>
+  /** The same for their racks. */
+  readonly racks?: ReadonlyMap<number, string | null>
   readonly partitions: readonly BalancedPartition[]
+}
+
+export function keyOf({ topic, partition }: { readonly topic: string; readonly partition: number }): string {
+  return `${topic}-${partition}`
 }

@@ -91,6 +91,16 @@ test('all moves can start at once, and the caller learns which were rejected', a
   assert.deepEqual([events, execution.waitingMoves], [['start 25', 'started with 1 errors'], []])
 })
 
+test('a topic that rejects the throttle is reported once, and does not end the run', async (t) => {
+  const error = new Error('Invalid')
+  const answers = [new Map([['t', error]]), new Map([['t', error]])]
+  t.mock.method(Throttle.prototype, 'addReplicas', async () => answers.shift() ?? new Map())
+  const { time, running, events, ended } = await start(2 * MOVES_IN_FLIGHT_MAX + 1)
+  await time.run(2_000)
+  running.clear()
+  assert.deepEqual([await time.until(ended), events], [[error], ['started with 1 errors', 'start 1']])
+})
+
 test('an aborted run starts nothing', async () => {
   const { events, ended } = await start(1, { signal: AbortSignal.abort(new Error('Cancelled')) })
   assert.deepEqual([events, String(await ended)], [[], 'Error: Cancelled'])

@@ -1,6 +1,7 @@
 /**
  * Executes a plan: starts a bounded number of moves, starts further moves as the cluster completes them, and finally elects the preferred
  * leaders. If a topic is deleted or its replication factor changes before its move starts, the move is skipped and left to the next plan.
+ * A move that is rejected, or whose topic rejects the throttle, is skipped and reported at the end.
  * While brokers or the controller are unavailable, requests are retried (retries.ts).
  *
  * The cluster continues moves that have started even if this process exits, and their throttle stays in place. A new run waits for these
@@ -14,10 +15,11 @@ import {
   listPartitionReassignments,
   type ReassignmentOutcome,
 } from '@ottla/client/admin'
+import { keyOf } from './cluster-state.ts'
 import { electPreferredLeaders, missingFor, type RunningMove, replicaSizes, runningMoveOf, withAdded } from './moves.ts'
 import type { BalancePlan, Move } from './plan.ts'
 import { isTransientError, OUTAGE_MS_MAX, retryDuringOutage } from './retries.ts'
-import { keyOf, presentBrokers, type Snapshot } from './snapshot.ts'
+import { presentBrokers, type Snapshot } from './snapshot.ts'
 import { Throttle } from './throttle.ts'
 
 /** The maximum number of concurrent partition moves. Additional moves would only compete for disk and network bandwidth. */
@@ -172,7 +174,7 @@ export class Execution {
     const { bytesPerSecond } = this.#options
     if (bytesPerSecond === null || this.#bytes === 0) return
     await this.#throttle.setRates(await this.#plannedBrokers(), bytesPerSecond)
-    await this.#throttle.addReplicas([...this.#running.values()])
+    this.#errors.push(...(await this.#throttle.addReplicas([...this.#running.values()])).values())
   }
 
   /** Removes the throttle. If the run was interrupted, this does not wait for offline brokers. */
@@ -277,10 +279,14 @@ export class Execution {
     if (next.length === 0) return
     this.#options.signal.throwIfAborted()
     const moves = new Map(next.map((move) => [keyOf(move), withAdded(move)]))
-    await this.#retry(() => this.#throttle.addReplicas([...moves.values()]))
+    const unthrottled = await this.#retry(() => this.#throttle.addReplicas([...moves.values()]))
+    this.#errors.push(
+      ...[...unthrottled.values()].filter((error) => !this.#errors.some(({ message }) => message === error.message)),
+    )
+    for (const [key, { topic }] of moves) if (unthrottled.has(topic)) moves.delete(key)
     // Record the moves as running before the request is sent, because they may have started even if the response is lost.
     for (const [key, move] of moves) this.#running.set(key, move)
-    await this.#retry(() => this.#start(moves))
+    if (moves.size > 0) await this.#retry(() => this.#start(moves))
     this.#waiting.splice(0, next.length)
   }
 

@@ -1,5 +1,5 @@
 /** The planner of partition reassignments, their executor, and the continuous balancer. */
-export type { BalancedBroker, BalancedPartition, ClusterState } from './cluster-state.ts'
+export { type BalancedBroker, type BalancedPartition, type ClusterState, keyOf } from './cluster-state.ts'
 export { Balancer, type Step } from './continuous/balancer.ts'
 export { cordonDrained } from './continuous/cordon.ts'
 export { type BalancerSettings, type BalancerStatus, describeBalancer, type ReasonedMove } from './continuous/status.ts'
@@ -14,7 +14,9 @@ export {
   withAdded,
 } from './moves.ts'
 export { type BalancePlan, type BrokerLoad, brokersText, type Move, planBalance, TooFewBrokersError } from './plan.ts'
+export { FailureDomains, type Request, type Weakened, weakenedBy } from './redundancy.ts'
 export { isTransientError, type OutageOptions, retryDuringOutage } from './retries.ts'
-export { hasBroker, keyOf, presentBrokers, readCluster, type Snapshot } from './snapshot.ts'
+export { cordonedBrokers, hasBroker, presentBrokers, readAssignments, readCluster, type Snapshot } from './snapshot.ts'
 export { findThrottle, fitsInThrottle, Throttle } from './throttle.ts'
+export { TieredSizes } from './tiered-sizes.ts'
 export { sampleTraffic, type TrafficByPartition, withTraffic } from './traffic.ts'

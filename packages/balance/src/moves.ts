@@ -8,8 +8,8 @@ import {
   type ReassignmentOutcome,
   type RunningReassignment,
 } from '@ottla/client/admin'
+import { keyOf } from './cluster-state.ts'
 import type { Move } from './plan.ts'
-import { keyOf } from './snapshot.ts'
 import type { Copy } from './throttle.ts'
 
 export interface RunningMove extends Copy {

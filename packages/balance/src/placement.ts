@@ -5,9 +5,10 @@
  * The weight of a partition is its size in bytes plus a small constant. Without the constant, empty partitions would never move to a new
  * broker.
  */
-import { firstIndex, getOrInsert, namesAcrossRacks } from '@ottla/base'
+import { firstIndex, getOrInsert } from '@ottla/base'
 import type { BalancedBroker, ClusterState } from './cluster-state.ts'
 import { type Cost, costsOf, Loads } from './loads.ts'
+import { FailureDomains } from './redundancy.ts'
 
 /**
  * Brokers are balanced if none deviates from the mean by more than this fraction. It is half of the documented 10 % tolerance, because
@@ -22,6 +23,7 @@ const SIMILAR_SIZE_RATIO = 0.9
 
 interface Placed {
   readonly topic: string
+  readonly bytes: number
   readonly weight: number
   readonly cost: Cost
   readonly isFixed: boolean
@@ -29,14 +31,15 @@ interface Placed {
   readonly replicas: number[]
   /** The replicas before planning. Moving a replica back to one of these brokers copies no data. */
   readonly original: readonly number[]
+  /** The running brokers on which its log has failed. */
+  readonly failedOn: readonly number[] | undefined
   /** The number of replicas on offline brokers. The other replicas cannot move until the offline replicas are back in sync. */
   offlineCount: number
 }
 
 interface Holder {
   readonly id: number
-  /** The broker's rack. If no racks are configured, each host is treated as a rack. */
-  readonly rack: string
+  readonly replicaBytesMax: number
   weight: number
   /** The total weight of replicas that may still be copied to this broker's disks. Brokers on one disk share the object. */
   readonly disk: { capacity: number }
@@ -47,16 +50,11 @@ interface Holder {
   readonly topics: Map<string, number>
 }
 
-/** Returns the host or the rack of a broker. */
-type Domain = (id: number) => string
-
 export class Placement {
   readonly loads: Loads
   readonly #holders: ReadonlyMap<number, Holder>
   readonly #partitions: readonly Placed[]
-  readonly #hosts: ReadonlyMap<number, string | undefined>
-  readonly #hostOf: Domain = (id) => this.#hosts.get(id) ?? ownDomain(id)
-  readonly #rackOf: Domain = (id) => this.#holders.get(id)?.rack ?? ownDomain(id)
+  readonly #domains: FailureDomains
   /**
    * The broker pairs for which no useful move was found, with each broker's version counter at that time. Within one call of `evenBytes`, a
    * pair is retried only after one of its brokers has changed.
@@ -64,32 +62,35 @@ export class Placement {
   readonly #exhaustedPairs = new Map<string, string>()
   #changes = 0
 
-  /** `brokers` are those that may hold replicas. */
-  constructor({ brokers, partitions, hosts }: ClusterState) {
+  /** The drained brokers may hold no replicas. */
+  constructor(state: ClusterState, drained: readonly number[] = []) {
+    const { brokers, partitions } = state
     const totalBytes = partitions.reduce((sum, { bytes }) => sum + bytes, 0)
     // The constant part of the weight is an integer, so that sums of weights do not depend on the order of additions.
     const extra = Math.max(1, Math.round((EMPTY_WEIGHT * totalBytes) / Math.max(1, partitions.length)))
-    this.#holders = holdersOf(brokers)
-    const shared = namesAcrossRacks(brokers)
-    const named = hosts ?? new Map(brokers.map(({ id, host }) => [id, host]))
-    this.#hosts = new Map([...named].filter(([, host]) => !shared.has(host)))
+    this.#holders = holdersOf(brokers.filter(({ id }) => !drained.includes(id)))
+    this.#domains = new FailureDomains(state)
     const costs = costsOf(partitions)
     this.loads = new Loads(this.#holders.keys())
-    this.#partitions = partitions.map(({ topic, bytes, isMoving, isPinned = false, replicas, leader }, index) => {
-      const offlineCount = replicas.filter((id) => !this.#holders.has(id)).length
-      // Replicas are copied from the leader, so a move without a leader would never complete.
-      const isFixed = isMoving || leader < 0
-      return {
-        topic,
-        weight: bytes + extra,
-        cost: costs[index]!,
-        isFixed,
-        isPinned,
-        replicas: [...replicas],
-        original: replicas,
-        offlineCount,
-      }
-    })
+    this.#partitions = partitions.map(
+      ({ topic, bytes, isMoving, isPinned = false, replicas, leader, offline }, index) => {
+        const offlineCount = replicas.filter((id) => !this.#holders.has(id)).length
+        // Replicas are copied from the leader, so a move without a leader would never complete.
+        const isFixed = isMoving || leader < 0
+        return {
+          topic,
+          bytes,
+          weight: bytes + extra,
+          cost: costs[index]!,
+          isFixed,
+          isPinned,
+          replicas: [...replicas],
+          original: replicas,
+          failedOn: offline,
+          offlineCount,
+        }
+      },
+    )
     for (const index of [...this.#partitions.keys()].sort((a, b) => this.#order(a, b))) {
       for (const id of this.#partitions[index]!.replicas) this.#hold(this.#holders.get(id), index, 'heaviest first')
       this.#account(index, 1)
@@ -157,7 +158,7 @@ export class Placement {
     return this.#partitions[index]!.isFixed
   }
 
-  /** Whether the move is possible and keeps the partition on as many hosts and racks, and the loads as even, as before. */
+  /** Whether the move is possible and keeps the partition as well spread, and the loads as even, as before. */
   mayMove(index: number, from: number, to: number): boolean {
     return this.#mayMove(index, this.#holders.get(from)!, this.#holders.get(to)!)
   }
@@ -178,50 +179,43 @@ export class Placement {
     this.#changes++
   }
 
-  /**
-   * Moves a replica off a broker. The target is the broker that spreads the partition best, and ties go to the least loaded broker. Returns
-   * false if no broker can host the replica with a spread of at least `spreadMin`.
-   */
-  moveOffBroker(index: number, from: number, spreadMin = 0): boolean {
-    let best: { holder: Holder; spread: number } | null = null
-    for (const holder of this.#holders.values()) {
-      if (holder.id === from || this.replicasOf(index).includes(holder.id) || !this.#hasCapacity(index, holder))
-        continue
-      const spread = this.#spreadOf(this.replicasOf(index).map((id) => (id === from ? holder.id : id)))
-      const isBetter =
-        best === null || spread > best.spread || (spread === best.spread && holder.weight < best.holder.weight)
-      if (isBetter && spread >= spreadMin) best = { holder, spread }
-    }
-    if (best !== null) this.#move(index, from, best.holder)
-    return best !== null
+  /** Moves a replica that cannot stay. It weakens the partition only if every broker with room would. Returns false if none has room. */
+  moveOffBroker(index: number, from: number): boolean {
+    return this.#moveToBest(index, from, {}) || this.#moveToBest(index, from, { mayWeaken: true })
   }
 
-  /** Moves a replica off a running broker, if that keeps the partition on as many hosts and racks. Returns whether it has moved. */
+  /** Moves a replica off a running broker, if that keeps the partition as well spread. Returns whether it has moved. */
   relieve(index: number, from: number): boolean {
-    const { replicas, isFixed, offlineCount } = this.#partitions[index]!
-    return !isFixed && offlineCount === 0 && this.moveOffBroker(index, from, this.#spreadOf(replicas))
+    const { isFixed, offlineCount } = this.#partitions[index]!
+    return (
+      !isFixed && offlineCount === 0 && this.#moveToBest(index, from, { crowdingMax: this.#crowdingOf(index, from) })
+    )
   }
 
   /** Among the brokers that lack disk space for the partition, returns the broker with the smallest shortfall. */
   smallestShortfall(index: number): { readonly broker: number; readonly bytes: number } | null {
     const others = [...this.#holders.values()].filter(({ id }) => !this.replicasOf(index).includes(id))
-    const lacks = others.map(({ id, disk }) => ({ broker: id, bytes: Math.ceil(this.weightOf(index) - disk.capacity) }))
+    const lacks = others.map(({ id, disk, replicaBytesMax }) => {
+      return { broker: id, bytes: Math.ceil(this.weightOf(index) - Math.min(disk.capacity, replicaBytesMax)) }
+    })
     return lacks.sort((a, b) => a.bytes - b.bytes)[0] ?? null
   }
 
   /** Whether the partition has several replicas on one host. */
   sharesHost(index: number): boolean {
-    const replicas = this.replicasOf(index)
-    return new Set(replicas.map(this.#hostOf)).size < replicas.length
+    return this.#domains.sharesHost(this.replicasOf(index))
   }
 
-  /** Moves a replica to an unused host or rack for each partition that has two replicas in one. */
+  /** Moves replicas to the hosts and racks that have fewer replicas of their partition. */
   spread(): void {
-    for (const [index, { replicas, isFixed, offlineCount }] of this.#partitions.entries()) {
-      if (isFixed || offlineCount > 0) continue
-      for (const domainOf of [this.#hostOf, this.#rackOf]) {
-        for (let steps = replicas.length; steps > 0; steps--) if (!this.#spreadOne(index, domainOf)) break
+    for (const [index, { replicas, isFixed, isPinned, offlineCount }] of this.#partitions.entries()) {
+      if (isFixed || isPinned || offlineCount > 0) continue
+      const moveAway = (from: number): boolean => {
+        const crowding = this.#crowdingOf(index, from)
+        return crowding > 0 && this.#moveToBest(index, from, { crowdingMax: crowding - 1 })
       }
+      // The first replica is the preferred leader, so it is the last choice. Each move lowers the crowding, so this terminates.
+      while (replicas.toReversed().some(moveAway));
     }
   }
 
@@ -317,27 +311,48 @@ export class Placement {
       return false
     const move = { from: from.id, to: to.id }
     if (this.loads.isHarmedBy({ ...move, load: this.loadOf(index, from.id) })) return false
-    return keepsDomains(replicas, move, this.#rackOf) && keepsDomains(replicas, move, this.#hostOf)
+    const isAsSpread = this.#domains.crowding(replicas, move) <= this.#crowdingOf(index, from.id)
+    return isAsSpread && !this.#weakens(index, move)
   }
 
   /** Whether the partition fits on the broker. Outgoing replicas free no space, because they are deleted only a minute after the move. */
   #hasCapacity(index: number, to: Holder): boolean {
-    const { original, weight } = this.#partitions[index]!
-    return original.includes(to.id) || weight <= to.disk.capacity
+    const { original, weight, bytes, failedOn } = this.#partitions[index]!
+    if (failedOn?.includes(to.id) === true) return false
+    return original.includes(to.id) || (weight <= to.disk.capacity && bytes <= to.replicaBytesMax)
   }
 
-  #spreadOne(index: number, domainOf: Domain): boolean {
-    const { replicas } = this.#partitions[index]!
-    const taken = replicas.map(domainOf)
-    // Move the last replica in a shared domain, because the first replica is the preferred leader.
-    const doubled = replicas.findLast((id, i) => this.#holders.has(id) && taken.indexOf(taken[i]!) !== i)
-    if (doubled === undefined || this.#holders.keys().every((id) => taken.includes(domainOf(id)))) return false
-    return this.moveOffBroker(index, doubled, this.#spreadOf(replicas) + 1)
+  /** Moves a replica to the least crowded broker, and among equals to the least loaded one. Returns false if no broker qualifies. */
+  #moveToBest(
+    index: number,
+    from: number,
+    { crowdingMax = Number.POSITIVE_INFINITY, mayWeaken = false }: { crowdingMax?: number; mayWeaken?: boolean },
+  ): boolean {
+    const replicas = this.replicasOf(index)
+    let best: Holder | null = null
+    let bestCrowding = crowdingMax
+    for (const holder of this.#holders.values()) {
+      if (replicas.includes(holder.id)) continue
+      const move = { from, to: holder.id }
+      const crowding = this.#domains.crowding(replicas, move)
+      const isBetter =
+        crowding < bestCrowding || (crowding === bestCrowding && (best === null || holder.weight < best.weight))
+      if (!isBetter || !this.#hasCapacity(index, holder) || (!mayWeaken && this.#weakens(index, move))) continue
+      best = holder
+      bestCrowding = crowding
+    }
+    if (best !== null) this.#move(index, from, best)
+    return best !== null
   }
 
-  /** A number that grows with the hosts of the replicas, and for equally many hosts with their racks. */
-  #spreadOf(replicas: readonly number[]): number {
-    return new Set(replicas.map(this.#hostOf)).size * replicas.length + new Set(replicas.map(this.#rackOf)).size
+  #crowdingOf(index: number, id: number): number {
+    return this.#domains.crowding(this.replicasOf(index), { from: id, to: id })
+  }
+
+  /** Counts every replica as in sync, so that the plan also holds when the lagging ones have caught up. */
+  #weakens(index: number, { from, to }: { readonly from: number; readonly to: number }): boolean {
+    const replicas = this.replicasOf(index)
+    return this.#domains.weakening(replicas, replicas.with(replicas.indexOf(from), to)) !== null
   }
 
   #move(index: number, from: number, to: Holder): void {
@@ -386,38 +401,22 @@ export class Placement {
   }
 }
 
-/** Whether the replicas span as many domains after the move as before. */
-function keepsDomains(replicas: readonly number[], move: { from: number; to: number }, domainOf: Domain): boolean {
-  const [from, to] = [domainOf(move.from), domainOf(move.to)]
-  let isLeft = from !== to
-  let isNew = true
-  for (const id of replicas) {
-    if (id === move.from) continue
-    const domain = domainOf(id)
-    if (domain === from) isLeft = false
-    if (domain === to) isNew = false
-  }
-  return !isLeft || isNew
-}
-
 function holdersOf(brokers: readonly BalancedBroker[]): Map<number, Holder> {
   const disks = new Map<string | number, Holder['disk']>()
   return new Map(
-    brokers.map(({ id, rack, host, disk, freeBytes: capacity = Number.POSITIVE_INFINITY }) => [
-      id,
-      {
+    brokers.map(
+      ({ id, disk, freeBytes: capacity = Number.POSITIVE_INFINITY, replicaBytesMax = Number.POSITIVE_INFINITY }) => [
         id,
-        rack: rack ?? (host === undefined ? ownDomain(id) : `\0${host}`),
-        weight: 0,
-        disk: getOrInsert(disks, disk ?? id, () => ({ capacity })),
-        version: 0,
-        held: [],
-        topics: new Map(),
-      },
-    ]),
+        {
+          id,
+          replicaBytesMax,
+          weight: 0,
+          disk: getOrInsert(disks, disk ?? id, () => ({ capacity })),
+          version: 0,
+          held: [],
+          topics: new Map(),
+        },
+      ],
+    ),
   )
-}
-
-function ownDomain(id: number): string {
-  return `\0${id}`
 }

@@ -4,7 +4,7 @@
  *
  * The steps, each of which preserves the result of the earlier ones:
  * 1. Move all replicas off the drained brokers, except those in `BalancePlan.kept` and `BalancePlan.leaderless`.
- * 2. Spread each partition over as many hosts and racks as possible.
+ * 2. Spread each partition as evenly as possible over the hosts and racks.
  * 3. Balance the traffic: by reordering replicas, and if a broker is still overloaded after the other steps, by moving replicas.
  * 4. Balance the bytes.
  * 5. Balance the leaders: by reordering replicas, and if that is not enough, by moving small replicas.
@@ -15,6 +15,7 @@
  *   are in sync;
  * - partitions without a leader, because nothing can be copied from them.
  *
+ * Only the first step may weaken a partition (redundancy.ts), and only if no broker can take the replica without that.
  * No broker receives more bytes than fit on its disks. A balanced cluster gets an empty plan.
  */
 import { assert, bytesText } from '@ottla/base'
@@ -67,7 +68,7 @@ export function planBalance(state: ClusterState, options: { readonly drain?: rea
   const { drain: drained = [] } = options
   const isDrained = (id: number): boolean => drained.includes(id)
   const brokers = state.brokers.filter(({ id }) => !isDrained(id))
-  const placement = new Placement({ ...state, brokers })
+  const placement = new Placement(state, drained)
   if (brokers.length > 0) {
     drain(placement, state, drained)
     placement.spread()

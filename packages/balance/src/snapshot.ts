@@ -11,20 +11,14 @@ import {
   type RunningReassignment,
 } from '@ottla/client/admin'
 import { brokerHosts } from '@ottla/insight/cluster'
-import type { BalancedBroker, BalancedPartition, ClusterState } from './cluster-state.ts'
+import { type BalancedBroker, type BalancedPartition, type ClusterState, keyOf } from './cluster-state.ts'
 
 export interface Snapshot {
   readonly state: ClusterState
   readonly running: readonly RunningReassignment[]
   readonly directories: readonly LogDirectory[]
-  /** The rack of each registered broker by its id, including the stopped ones. */
-  readonly racks: ReadonlyMap<number, string | null>
   /** The number of partitions on the disks that `state` lacks, because the caller may not describe their topics. */
   readonly hidden?: number
-}
-
-export function keyOf({ topic, partition }: { readonly topic: string; readonly partition: number }): string {
-  return `${topic}-${partition}`
 }
 
 /** `timeoutMs` limits the wait for each broker's sizes. */
@@ -32,57 +26,81 @@ export async function readCluster(
   client: Client,
   { signal, timeoutMs }: { readonly signal: AbortSignal; readonly timeoutMs?: number },
 ): Promise<Snapshot> {
-  const options = { signal }
   const bounded = { signal, ...(timeoutMs !== undefined && { timeoutMs }) }
-  // Refresh the metadata first, because the client needs the address of a broker that has just joined.
-  await client.metadata.refresh(options)
-  const registered = await listBrokers(client, signal)
-  const brokers = registered.filter(({ isFenced }) => isFenced !== true)
-  const topics = await listTopics(client, options)
-  const running = await listPartitionReassignments(client, options)
-  const nodeIds = brokers.map(({ nodeId }) => nodeId)
+  const { state, running } = await readAssignments(client, { signal })
+  const nodeIds = state.brokers.map(({ id }) => id)
   const directories = await describeLogDirs(client, { ...bounded, nodeIds }).catch((error: Error) => error)
   if (directories instanceof Error) {
-    const present = await presentBrokers(client, options)
+    const present = await presentBrokers(client, { signal })
     if (nodeIds.every((id) => present.has(id))) throw directories
     // A broker failed during the requests and has since been removed from the metadata, so read the state again.
     return await readCluster(client, bounded)
   }
   const bytes = sizesOf(directories)
-  const moving = new Map(running.map((row) => [keyOf(row), row]))
-  const partitions = topics.flatMap(({ name: topic, isInternal, partitions: rows }) =>
-    rows.map(({ partition, replicas, leader, isr }): BalancedPartition => {
-      const key = keyOf({ topic, partition })
-      const move = moving.get(key)
-      const wanted = move?.replicas.filter((id) => !move.removing.includes(id)) ?? replicas
-      const size = bytes.get(key) ?? 0
-      const described = {
-        topic,
-        partition,
-        replicas: wanted,
-        leader,
-        bytes: size,
-        isMoving: move !== undefined,
-        lagging: replicas.filter((id) => !isr.includes(id)),
-      }
-      return isInternal ? { ...described, inSync: isr } : described
-    }),
+  const failed = directories.filter(({ error }) => error !== null)
+  const inFailed = Map.groupBy(
+    failed.flatMap(({ nodeId, replicas }) =>
+      replicas.filter((one) => !one.isFuture).map((one) => ({ ...one, nodeId })),
+    ),
+    keyOf,
   )
+  const partitions = state.partitions.map((one) => {
+    const sized = { ...one, bytes: bytes.get(keyOf(one)) ?? 0 }
+    // The log of an idle partition stays online and in the ISR, because nothing is written to it.
+    const unnoticed = inFailed.get(keyOf(one))?.map(({ nodeId }) => nodeId)
+    if (unnoticed === undefined) return sized
+    const withUnnoticed = (ids: readonly number[] = []): number[] => [...new Set([...ids, ...unnoticed])]
+    return { ...sized, lagging: withUnnoticed(one.lagging), offline: withUnnoticed(one.offline) }
+  })
   const rooms = freeBytesByBroker(directories)
-  const hosts = await brokerHosts(client, registered)
-  const hasSeveralHosts = new Set(hosts.values()).size > 1
-  const known = brokers.map(({ nodeId: id, rack }): BalancedBroker => {
-    const host = hosts.get(id)!
-    const freeBytes = rooms.get(id)
-    if (freeBytes === undefined) return { id, rack, host }
-    if (freeBytes === NO_CAPACITY || !hasSeveralHosts) return { id, rack, host, freeBytes }
+  const hasSeveralHosts = new Set(state.hosts?.values()).size > 1
+  const brokers = state.brokers.map((broker): BalancedBroker => {
+    const freeBytes = rooms.get(broker.id)
+    if (freeBytes === undefined) return broker
+    const own = directories.filter(({ nodeId }) => nodeId === broker.id)
+    const sized = { ...broker, freeBytes, ...replicaLimitOf(own, RESERVE_SHARE) }
+    if (freeBytes === NO_CAPACITY || !hasSeveralHosts) return sized
     // The brokers of a host are taken to share their disks if these have the same sizes.
-    const sizes = directories.filter(({ nodeId }) => nodeId === id).map(({ totalBytes }) => totalBytes)
-    return { id, rack, host, freeBytes, disk: `${host} ${sizes}` }
+    return { ...sized, disk: `${broker.host} ${own.map(({ totalBytes }) => totalBytes)}` }
   })
   const hidden = new Set(bytes.keys()).difference(new Set(partitions.map(keyOf))).size
+  return { state: { ...state, brokers, partitions }, running, directories, hidden }
+}
+
+/** Reads where the replicas are and which are in sync, without their sizes and the free space. */
+export async function readAssignments(
+  client: Client,
+  { signal }: { readonly signal: AbortSignal },
+): Promise<Pick<Snapshot, 'state' | 'running'>> {
+  // Refresh the metadata first, because the client needs the address of a broker that has just joined.
+  await client.metadata.refresh({ signal })
+  const registered = await listBrokers(client, signal)
+  const topics = await listTopics(client, { signal })
+  const running = await listPartitionReassignments(client, { signal })
+  const hosts = await brokerHosts(client, registered)
   const racks = new Map(registered.map(({ nodeId, rack }) => [nodeId, rack]))
-  return { state: { brokers: known, hosts, partitions }, running, directories, racks, hidden }
+  const brokers = registered
+    .filter(({ isFenced }) => isFenced !== true)
+    .map(({ nodeId: id, rack }) => ({ id, rack, host: hosts.get(id)! }))
+  const moving = new Map(running.map((row) => [keyOf(row), row]))
+  const partitions = topics.flatMap(({ name: topic, isInternal, partitions: rows }) =>
+    rows.map(({ partition, replicas, leader, isr, offlineReplicas }): BalancedPartition => {
+      const move = moving.get(keyOf({ topic, partition }))
+      const offline = offlineReplicas.filter((id) => brokers.some((broker) => broker.id === id))
+      return {
+        topic,
+        partition,
+        replicas: move?.replicas.filter((id) => !move.removing.includes(id)) ?? replicas,
+        leader,
+        bytes: 0,
+        isMoving: move !== undefined,
+        lagging: (move?.replicas ?? replicas).filter((id) => !isr.includes(id) || offline.includes(id)),
+        ...(offline.length > 0 && { offline }),
+        ...(isInternal && { inSync: isr }),
+      }
+    }),
+  )
+  return { state: { brokers, hosts, racks, partitions }, running }
 }
 
 /** Whether the broker is registered, or has replicas. */
@@ -104,16 +122,37 @@ export const NO_CAPACITY = -1
 export function freeBytesByBroker(directories: readonly LogDirectory[]): Map<number, number> {
   const free = new Map<number, number>()
   for (const [nodeId, all] of Map.groupBy(directories, ({ nodeId }) => nodeId)) {
-    const sized = all.filter(
-      ({ error, usableBytes, totalBytes }) => error === null && usableBytes >= 0 && totalBytes >= 0,
-    )
-    const open = sized.filter(({ isCordoned }) => !isCordoned)
-    const rooms = open.map(({ usableBytes, totalBytes }) => usableBytes - totalBytes * RESERVE_SHARE)
-    if (open.length > 0) free.set(nodeId, Math.max(0, Math.min(...rooms) * open.length))
-    else if (sized.length > 0) free.set(nodeId, NO_CAPACITY)
+    const rooms = roomsOf(all, RESERVE_SHARE)
+    if (rooms.length > 0) free.set(nodeId, Math.min(...rooms) * rooms.length)
+    else if (all.some(isSized)) free.set(nodeId, NO_CAPACITY)
     else if (all.every(({ error }) => error !== null)) free.set(nodeId, 0)
   }
   return free
+}
+
+/** Takes the directories of one broker. It chooses one of them for a replica, so the replica must fit into each. */
+export function replicaLimitOf(
+  directories: readonly LogDirectory[],
+  reserveShare: number,
+): Pick<BalancedBroker, 'replicaBytesMax'> {
+  const rooms = roomsOf(directories, reserveShare)
+  return rooms.length > 1 ? { replicaBytesMax: Math.min(...rooms) } : {}
+}
+
+/** Returns the space above the reserve in each directory that accepts replicas. */
+function roomsOf(directories: readonly LogDirectory[], reserveShare: number): number[] {
+  return directories
+    .filter((one) => isSized(one) && !one.isCordoned)
+    .map(({ usableBytes, totalBytes }) => Math.max(0, usableBytes - totalBytes * reserveShare))
+}
+
+function isSized({ error, usableBytes, totalBytes }: LogDirectory): boolean {
+  return error === null && usableBytes >= 0 && totalBytes >= 0
+}
+
+/** The ids of the running brokers that accept no replicas. */
+export function cordonedBrokers({ brokers }: ClusterState): number[] {
+  return brokers.filter(({ freeBytes }) => freeBytes === NO_CAPACITY).map(({ id }) => id)
 }
 
 /** The ids of the running brokers. */

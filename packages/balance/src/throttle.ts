@@ -17,7 +17,7 @@ import {
   incrementalAlterConfigs,
 } from '@ottla/client/admin'
 import { presentBrokers } from './snapshot.ts'
-import { alterTopicConfigs, describeTopicOverrides } from './topic-configs.ts'
+import { alterTopicConfigs, describeTopicOverrides, type OnTopicError } from './topic-configs.ts'
 
 export const RATES = ['leader.replication.throttled.rate', 'follower.replication.throttled.rate'] as const
 export const LISTS = ['leader.replication.throttled.replicas', 'follower.replication.throttled.replicas'] as const
@@ -93,21 +93,27 @@ export class Throttle {
     }
   }
 
-  /** Throttles these replicas. Must be called before their moves start. Does nothing if no rate is set. */
-  async addReplicas(copies: readonly Copy[]): Promise<void> {
-    if (this.#rates.size === 0) return
+  /**
+   * Throttles these replicas. Must be called before their moves start. Does nothing if no rate is set. Returns the errors of the topics that
+   * have rejected the throttle.
+   */
+  async addReplicas(copies: readonly Copy[]): Promise<ReadonlyMap<string, Error>> {
+    const errors = new Map<string, Error>()
+    if (this.#rates.size === 0) return errors
+    const onError: OnTopicError = (topic, error) => errors.set(topic, error)
     const byTopic = Map.groupBy(copies, ({ topic }) => topic)
-    const added = (await listsOf(this.#client, [...byTopic.keys()])).flatMap(({ topic, list, entries: there }) => {
-      const entries = entriesOf(byTopic.get(topic)!, list).filter((entry) => !there.includes(entry))
-      // A list that contains `*` already throttles all replicas.
-      return there.includes('*') || entries.length === 0 ? [] : [{ topic, list, entries }]
-    })
+    const added = (await listsOf(this.#client, [...byTopic.keys()], onError)).flatMap(
+      ({ topic, list, entries: there }) => {
+        const entries = entriesOf(byTopic.get(topic)!, list).filter((entry) => !there.includes(entry))
+        // A list that contains `*` already throttles all replicas.
+        return there.includes('*') || entries.length === 0 ? [] : [{ topic, list, entries }]
+      },
+    )
     for (const part of added) this.#remember(part)
-    await this.#alterLists(added, ({ list, entries }) => ({
-      name: list,
-      operation: 'append',
-      value: entries.join(','),
-    }))
+    const append = ({ list, entries }: ListPart) =>
+      ({ name: list, operation: 'append', value: entries.join(',') }) as const
+    await this.#alterLists(added, append, onError)
+    return errors
   }
 
   /** Removes the throttle from these replicas after their reassignment has completed. */
@@ -169,7 +175,9 @@ export class Throttle {
   /** Removes the selected entries from the lists, as far as they belong to this run. */
   async #remove(lists: readonly ListPart[], select: (part: ListPart) => readonly string[]): Promise<void> {
     const removals = lists.flatMap((part) => {
-      const gone = select(part).filter((entry) => this.#entries.get(nameOf(part))?.has(entry) === true)
+      const gone = select(part).filter(
+        (entry) => this.#entries.get(nameOf(part))?.has(entry) === true && part.entries.includes(entry),
+      )
       return gone.length === 0 ? [] : [{ ...part, gone }]
     })
     // Delete the setting if its list becomes empty, because an empty list would remain as a topic override.
@@ -184,9 +192,14 @@ export class Throttle {
   async #alterLists<Part extends ListPart>(
     parts: readonly Part[],
     changeOf: (part: Part) => ConfigChange,
+    onError?: OnTopicError,
   ): Promise<void> {
     const byTopic = Map.groupBy(parts, ({ topic }) => topic)
-    await alterTopicConfigs(this.#client, new Map(Array.from(byTopic, ([topic, own]) => [topic, own.map(changeOf)])))
+    await alterTopicConfigs(
+      this.#client,
+      new Map(Array.from(byTopic, ([topic, own]) => [topic, own.map(changeOf)])),
+      onError,
+    )
   }
 }
 
@@ -203,9 +216,9 @@ async function ratesOf(client: Client, id: number, options: AdminOptions = {}): 
   return new Map(set.map(({ name, value }) => [name, value ?? '']))
 }
 
-/** Returns the rates that apply to this broker, also those that are set for all brokers or in its configuration file. */
-export async function describeRates(client: Client, id: number, options: AdminOptions): Promise<ConfigEntry[]> {
-  const resource = { type: 'broker', name: String(id) } as const
+/** Returns the rates that apply to this broker, also those that are set for all brokers or in its configuration file. Null asks for the former. */
+export async function describeRates(client: Client, id: number | null, options: AdminOptions): Promise<ConfigEntry[]> {
+  const resource = { type: 'broker', name: String(id ?? '') } as const
   const [described] = await describeConfigs(client, [resource], { ...options, names: RATES })
   if (described!.error !== null) throw described!.error
   return described!.entries.filter(
@@ -214,8 +227,8 @@ export async function describeRates(client: Client, id: number, options: AdminOp
 }
 
 /** Returns both lists of each topic that still exists. */
-export async function listsOf(client: Client, topics: readonly string[]): Promise<ListPart[]> {
-  return [...(await describeTopicOverrides(client, topics, LISTS))].flatMap(([topic, overrides]) =>
+export async function listsOf(client: Client, topics: readonly string[], onError?: OnTopicError): Promise<ListPart[]> {
+  return [...(await describeTopicOverrides(client, topics, { names: LISTS, onError }))].flatMap(([topic, overrides]) =>
     LISTS.map((list) => ({ topic, list, entries: itemsOf(overrides.get(list)) })),
   )
 }

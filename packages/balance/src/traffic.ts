@@ -7,8 +7,7 @@ import { adminRequest, errorOf } from '@ottla/client/admin'
 import { UnsupportedVersionError } from '@ottla/client/errors'
 import { RESPONSE_MS_MAX } from '@ottla/insight/cluster'
 import { DescribeLoad } from '@ottla/protocol/apis/10012-describe-load.ts'
-import type { ClusterState, Traffic } from './cluster-state.ts'
-import { keyOf } from './snapshot.ts'
+import { type ClusterState, keyOf, type Traffic } from './cluster-state.ts'
 
 /** The traffic of the partitions, by `keyOf`. */
 export type TrafficByPartition = ReadonlyMap<string, Traffic>

@@ -49,12 +49,17 @@ export function addCluster(program: Command, run: Runner): void {
       'with --continuous: when to replace a missing broker (default: PT15M)',
       parseDuration,
     )
+    .option(
+      '--disk-failure <duration>',
+      'with --continuous: when to replace the replicas on a failed disk (default: never)',
+      parseDuration,
+    )
     .option('--exclude-topics <topic,...>', 'with --continuous: leave these topics alone; a name may end in *', names)
     .option('--exclude-brokers <broker,...>', 'with --continuous: give nothing to these brokers', brokerList)
     .action((options) =>
       run(async (context) => {
-        const { continuous, brokerFailure, excludeTopics, excludeBrokers } = options
-        if ((continuous ?? brokerFailure ?? excludeTopics ?? excludeBrokers) === undefined)
+        const { continuous, brokerFailure, diskFailure, excludeTopics, excludeBrokers } = options
+        if ((continuous ?? brokerFailure ?? diskFailure ?? excludeTopics ?? excludeBrokers) === undefined)
           return (await load()).balance(context, options)
         return (await loadBalancer()).balanceContinuously(context, options)
       }),

@@ -21,6 +21,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'auto.create.topics.enable': 'Whether a missing topic is created when a client requests its metadata.',
   'auto.leader.rebalance.enable': 'Whether the controller moves leadership back to the preferred replicas.',
   'balancer.broker.failure.ms': 'How long a broker must be gone before the balancer recreates its replicas on others.',
+  'balancer.disk.failure.ms':
+    'How long a replica must be offline on a running broker, as on a failed disk, before the balancer recreates it on another. -1 means never.',
   'balancer.enable': 'Whether the cluster moves replicas and leaders by itself, to stay balanced and fully replicated.',
   'balancer.exclude.topics': 'The topics that the balancer never changes: names, or prefixes that end in *.',
   'balancer.throttle.bytes.per.second':

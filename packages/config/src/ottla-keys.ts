@@ -25,6 +25,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   string('audit.topic.name', '__audit_log', { valid: { nonNull: true, nonEmpty: true } }),
   // These settings configure the continuous balancer of `ottla start`.
   long('balancer.broker.failure.ms', '900000', { update: 'cluster-wide', min: 0, level: 1 }),
+  long('balancer.disk.failure.ms', '-1', { update: 'cluster-wide', min: -1, level: 1 }),
   boolean('balancer.enable', 'false', { update: 'cluster-wide', level: 1 }),
   list('balancer.exclude.topics', '', { update: 'cluster-wide', valid: anyItems, level: 1 }),
   long('balancer.throttle.bytes.per.second', '52428800', { update: 'cluster-wide', min: 1000, max: 2 ** 40, level: 1 }),

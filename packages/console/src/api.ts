@@ -260,10 +260,20 @@ export interface MovePlan {
   readonly leaderless: number
   /** The number of partitions that will have several replicas on one host. */
   readonly sharingHost: number
+  /** The number of partitions that will have fewer in-sync replicas left after the loss of a broker, a host or a rack. */
+  readonly weakened: number
+  /** The cordoned brokers, which get no replicas. Omits the drained ones. */
+  readonly cordoned: readonly number[]
   /** The brokers that are neither running nor drained. Their partitions are not moved. */
   readonly offline: readonly number[]
   /** The brokers that do not report their free disk space. */
   readonly unknownCapacity: readonly number[]
+}
+
+/** The response of `GET /moves/cancellation`. */
+export interface MovesCancellation {
+  /** The number of partitions that would lose a new replica that is already in sync. */
+  readonly weakened: number
 }
 
 /** The request body of `POST /moves`. */

@@ -40,6 +40,8 @@ import type { TopicPartition, Workload } from './workloads/workload.ts'
 export interface ClusterRunOptions extends Repertoire, Pick<FaultScheduleOptions, 'favored' | 'area'> {
   /** The names of the fault kinds that a run may choose. Default: all. */
   readonly faults?: readonly string[]
+  /** The rack of each broker. Default: each has its own. */
+  readonly racks?: readonly string[]
   /** Starts a workload of the scenario's own, which no other scenario picks. */
   readonly startWorkload?: (stage: Stage) => Promise<Workload>
   /** Makes the disks skip fsyncs, to test that the checkers detect the missing fsyncs. */
@@ -107,7 +109,7 @@ class ClusterRun {
 
   #startCluster(): Promise<SimulatedCluster> {
     const trial = this.#trial
-    const { lie } = this.#options
+    const { lie, racks = RACKS } = this.#options
     const { brokers, loads, farBroker, minInSyncReplicas, disklessMergeMs } = this.#cast
     const { hasJournal, journalLimits, twoDirectories } = this.#cast
     const settings = {
@@ -126,7 +128,7 @@ class ClusterRun {
       journalLimits,
       twoDirectories,
       ...(lie !== undefined && { lie }),
-      brokerSettings: RACKS.map((rack) => ({ 'broker.rack': rack })),
+      brokerSettings: racks.map((rack) => ({ 'broker.rack': rack })),
       pace: paceOf(trial.seed, farBroker === null ? null : `broker-${farBroker}`),
     })
   }

@@ -1,8 +1,9 @@
 /** Tests where a new replica of a tiered partition starts, with and without `follower.fetch.last.tiered.offset.enable` (KIP-1023). */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { readCluster, TieredSizes } from '@ottla/balance'
 import { alterPartitionReassignments } from '@ottla/client/admin'
-import { numbers, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
+import { numbers, TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 const SETTING = 'follower.fetch.last.tiered.offset.enable'
 
@@ -37,6 +38,27 @@ for (const [isEnabled, start] of [
     await w.cluster.startBroker(2)
     await w.cluster.time.run(5_000)
     assert.deepEqual(await w.read(), numbers(10))
+  })
+}
+
+for (const [retentionBytes, share] of [
+  ['-2', 1],
+  ['3350', 0.5],
+] as const) {
+  test(`with local.retention.bytes=${retentionBytes}, a plan weighs a moved replica by what it will grow to`, async () => {
+    const configs = { 'local.retention.ms': '-2', 'local.retention.bytes': retentionBytes }
+    await using w = await tieredFixture({ replicas: [1], settings: { [SETTING]: 'true' }, configs })
+    await w.put(10)
+    await w.cluster.time.run(10_000)
+    await moveToSecond(w)
+    await w.cluster.time.run(5_000)
+    const options = { signal: new AbortController().signal }
+    const stored = await w.cluster.time.until(readCluster(w.client, options))
+    const weighed = await w.cluster.time.until(new TieredSizes(w.client).weigh(stored, options))
+    const [onDisk, weight] = [stored, weighed].map(
+      ({ state }) => state.partitions.find(({ topic }) => topic === TOPIC)!.bytes,
+    )
+    assert.ok(Math.abs(weight! / (10 * onDisk!) - share) < 0.05, `${weight} of ${onDisk}`)
   })
 }
 

@@ -5,6 +5,7 @@ import { ProtocolError } from '@ottla/protocol'
 import type { BalancedBroker, BalancedPartition, ClusterState } from '../cluster-state.ts'
 import { NO_CAPACITY } from '../snapshot.ts'
 import * as aims from './aims.ts'
+import { heal } from './healing.ts'
 import type { ReasonedMove } from './status.ts'
 
 const GB = 1e9
@@ -63,7 +64,7 @@ const HEALING: readonly (readonly [rule: string, ClusterState, moves: string, ob
 
 for (const [rule, state, moves, obstacle] of HEALING) {
   test(`healing: ${rule}`, () => {
-    const repair = aims.heal(state, [9])
+    const repair = heal(state, (_, id) => id === 9)
     assert.equal(textOf(repair.moves), moves)
     assert.match(`${repair.obstacle}`, obstacle ?? /^null$/)
   })
@@ -178,7 +179,7 @@ test('a status names the broker that is furthest from the mean, and a move the b
     [aims.unevenTraffic(stateOf('12', [busy('2')])), aims.unevenTraffic(stateOf('', []))],
     ['broker 2 has 200% of the mean load', null],
   )
-  assert.equal(aims.heal(stateOf('12', ['19']), [9]).moves[0]!.reason, 'replaces failed broker 9')
+  assert.equal(heal(stateOf('12', ['19']), (_, id) => id === 9).moves[0]!.reason, 'replaces failed broker 9')
 })
 
 test('only a cordoned broker without replicas is left out, and a plan for bytes needs a copy', () => {

@@ -1,14 +1,14 @@
-/** The plans of the continuous balancer, one for each of its aims. They are pure functions on the steps of the planner. */
+/** The plans of the continuous balancer, one for each of its aims after healing. They are pure functions on the steps of the planner. */
 import { bytesText } from '@ottla/base'
 import type { LogDirectory } from '@ottla/client/admin'
-import type { BalancedPartition, ClusterState } from '../cluster-state.ts'
+import { type ClusterState, keyOf } from '../cluster-state.ts'
 import { evenTrafficByCopies, evenTrafficByLeaders } from '../even-traffic.ts'
 import { moveLeaders } from '../leader-moves.ts'
 import { withAdded } from '../moves.ts'
 import { Placement } from '../placement.ts'
-import { brokersText, even, movesOf } from '../plan.ts'
+import { even, movesOf } from '../plan.ts'
 import { evenLeaders } from '../preferred-leaders.ts'
-import { keyOf, NO_CAPACITY, RESERVE_SHARE } from '../snapshot.ts'
+import { NO_CAPACITY, RESERVE_SHARE, replicaLimitOf } from '../snapshot.ts'
 import type { ReasonedMove } from './status.ts'
 
 /** Bytes are evened out if a broker is further from the mean than this. The planner then aims for half that share. */
@@ -24,37 +24,6 @@ export interface Repair {
   readonly moves: readonly ReasonedMove[]
   /** What cannot be repaired, or null. */
   readonly obstacle: string | null
-}
-
-/** Recreates the replicas of the failed brokers on others. */
-export function heal(state: ClusterState, failed: readonly number[]): Repair {
-  const placement = new Placement(state)
-  const isRunning = (id: number): boolean => state.brokers.some((broker) => broker.id === id)
-  const hurt = [...state.partitions.entries()].filter(([, { replicas }]) => replicas.some((id) => failed.includes(id)))
-  for (const [index, { replicas }] of hurt.sort(([, a], [, b]) => b.bytes - a.bytes)) {
-    if (placement.isFixed(index)) continue
-    for (const id of replicas) if (failed.includes(id)) placement.moveOffBroker(index, id)
-  }
-  // A move ends only when all its replicas are in sync.
-  const moves = movesOf(state, placement).filter(({ to }) => to.every(isRunning))
-  const planned = new Set(moves.map(keyOf))
-  const left = hurt.map(([, partition]) => partition).filter((partition) => !planned.has(keyOf(partition)))
-  const reasonOf = (from: readonly number[]) => `replaces failed ${brokersText(from.filter((id) => !isRunning(id)))}`
-  return {
-    moves: moves.map((move) => ({ ...move, reason: reasonOf(move.from) })),
-    obstacle:
-      left.length === 0
-        ? null
-        : `Partitions that keep a replica on failed ${brokersText(failed)}: ${left.length}. ` +
-          `${keyOf(left[0]!)} ${whyNotHealed(left[0]!, (id) => isRunning(id) || failed.includes(id))}`,
-  }
-}
-
-function whyNotHealed({ leader, isMoving, replicas }: BalancedPartition, isKnown: (id: number) => boolean): string {
-  if (leader < 0) return 'has no leader to replicate from: start one of its brokers'
-  if (isMoving) return 'is excluded from balancing, or is being reassigned'
-  if (!replicas.every(isKnown)) return 'has another replica on a broker that is not running'
-  return 'fits on no other broker: add a broker, free up disk space, or lower its replication factor'
 }
 
 export function spread(state: ClusterState): ReasonedMove[] {
@@ -75,7 +44,13 @@ export function belowCeiling(state: ClusterState, directories: readonly LogDirec
     if (broker.freeBytes === undefined || broker.freeBytes < 0) return broker
     const own = directories.filter((one) => one.nodeId === broker.id && hasSize(one))
     const totalBytes = own.reduce((sum, one) => sum + one.totalBytes, 0)
-    return { ...broker, freeBytes: Math.max(0, broker.freeBytes - kept * totalBytes) }
+    const freeBytes = Math.max(0, broker.freeBytes - kept * totalBytes)
+    const { replicaBytesMax = freeBytes } = replicaLimitOf(own, RESERVE_SHARE + kept)
+    return {
+      ...broker,
+      freeBytes,
+      replicaBytesMax: Math.min(replicaBytesMax, broker.replicaBytesMax ?? replicaBytesMax),
+    }
   })
   return { ...state, brokers }
 }

@@ -15,6 +15,8 @@ import { idleStatus } from './status.ts'
 
 const SETTINGS = { isEnabled: true, brokerFailureMs: 1, bytesPerSecond: 1_000, excludedTopics: [], excludedBrokers: [] }
 const REJECTED = 7
+/** This topic rejects its throttle. */
+const INVALID = 'invalid'
 const moveOf = (partition: number, to = [2]) => ({
   topic: 't',
   partition,
@@ -61,6 +63,7 @@ async function stepWith(decision: Partial<Decision>, settings = SETTINGS) {
       copies.map(({ partition }) => partition),
       rateOf && [rateOf(2), rateOf(3)],
     )
+    return new Map(copies.filter(({ topic }) => topic === INVALID).map(({ topic }) => [topic, new Error('Invalid')]))
   })
   mock.method(Policy.prototype, 'bytesInOf', () => 10)
   mock.method(
@@ -68,6 +71,7 @@ async function stepWith(decision: Partial<Decision>, settings = SETTINGS) {
     'putBack',
     (moves: Decision['start']) => void requests.push(...moves.map(({ partition }) => `put back ${partition}`)),
   )
+  mock.method(Policy.prototype, 'noteOutcome', (key: string, why: string | null) => why && requests.push(`skip ${key}`))
   mock.method(Policy.prototype, 'decide', () => ({
     start: [],
     cancel: [],
@@ -87,13 +91,15 @@ for (const [decision, requests, started, state] of [
     [0],
     'idle',
   ],
+  [{ start: [moveOf(REJECTED), moveOf(0)], elect: [moveOf(2)] }, 'start 7, start 0, skip t-7, elect 2', [0], 'idle'],
+  [{ cancel: [moveOf(REJECTED)] }, 'cancel 7, skip t-7', [], 'idle'],
+  [{ start: [{ ...moveOf(9), replaces: [1] }] }, 'start 9', [9], 'idle'],
   [
-    { start: [moveOf(REJECTED), moveOf(0)], elect: [moveOf(2)] },
-    'start 7, start 0, put back 7, elect 2',
-    [0],
-    'waiting',
+    { start: [{ ...moveOf(9), replaces: [3] }, { ...moveOf(0), replaces: [3] }, moveOf(1)] },
+    'start 1, put back 9, put back 0',
+    [1],
+    'idle',
   ],
-  [{ cancel: [moveOf(REJECTED)] }, 'cancel 7', [], 'waiting'],
   [{ elect: [moveOf(REJECTED)] }, 'elect 7', [], 'waiting'],
 ] as const) {
   test(`a step that ends as ${state} sends and takes back: ${requests || 'nothing'}`, async () => {
@@ -104,6 +110,14 @@ for (const [decision, requests, started, state] of [
     )
   })
 }
+
+test('a topic that rejects its throttle keeps no other from moving, and is reported also without a move to start', async () => {
+  const start = [{ ...moveOf(0), topic: INVALID }, moveOf(1)]
+  const status = { ...idleStatus('moving', ''), running: start }
+  assert.equal((await stepWith({ start, status })).requests, 'skip invalid-0, start 1')
+  const { state, message } = (await stepWith({ status })).step.status
+  assert.deepEqual([state, message], ['blocked', 'The throttle cannot be updated: Invalid'])
+})
 
 test('only copies are throttled, at the setting plus their traffic, and a balancer that is off changes no rate', async () => {
   const status = { ...idleStatus('moving', ''), running: [moveOf(0), moveOf(1, [1])] }

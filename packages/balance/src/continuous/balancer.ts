@@ -7,12 +7,15 @@ import { errorMessageOf } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { alterPartitionReassignments, listPartitionReassignments } from '@ottla/client/admin'
-import { cancelMoves, electPreferredLeaders, withAdded } from '../moves.ts'
-import { keyOf, presentBrokers, readCluster } from '../snapshot.ts'
+import { keyOf } from '../cluster-state.ts'
+import { cancelMoves, electPreferredLeaders, runningMoveOf, withAdded } from '../moves.ts'
+import { isTransientError } from '../retries.ts'
+import { presentBrokers, readCluster } from '../snapshot.ts'
 import type { Copy } from '../throttle.ts'
+import { TieredSizes } from '../tiered-sizes.ts'
 import { TrafficMeter } from '../traffic.ts'
 import { catchUpRate, MarkedThrottle } from './marked-throttle.ts'
-import { type Decision, type Observation, Policy } from './policy.ts'
+import { type Observation, Policy } from './policy.ts'
 import { type BalancerSettings, type BalancerStatus, idleStatus, type ReasonedMove } from './status.ts'
 
 /** The pause between steps while moves are pending, and otherwise. */
@@ -39,11 +42,14 @@ export interface Step {
   readonly pauseMs: number
 }
 
+type Outcome = Pick<ReasonedMove, 'topic' | 'partition'> & { readonly error: Error | null }
+
 export class Balancer {
   readonly #client: Client
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #policy = new Policy()
   readonly #meter: TrafficMeter
+  readonly #sizes: TieredSizes
   readonly #throttle: MarkedThrottle
   #failingSinceMs: number | null = null
 
@@ -52,6 +58,7 @@ export class Balancer {
     this.#client = client
     this.#clock = clock
     this.#meter = new TrafficMeter(client)
+    this.#sizes = new TieredSizes(client)
     this.#throttle = new MarkedThrottle(client)
   }
 
@@ -85,27 +92,54 @@ export class Balancer {
     const bytesInOf = (copy: Copy): number => this.#policy.bytesInOf(keyOf(copy))
     const rateOf = (id: number): number => settings.bytesPerSecond + catchUpRate(id, { copies, bytesInOf })
     const errors: Error[] = []
-    try {
-      await this.#throttle.apply({ copies, rateOf: settings.isEnabled ? rateOf : null })
-      errors.push(...(await this.#start(decision, { signal, started, beginMs })))
-    } finally {
-      this.#policy.putBack(decision.start.filter((move) => !started.includes(move)))
+    const rejected = new Set<string>()
+    // A retriable error concerns the cluster, and fails the step. Any other concerns only its partition.
+    const note = ({ error, ...partition }: Outcome): void => {
+      if (error !== null && isTransientError(error)) errors.push(error)
+      else {
+        this.#policy.noteOutcome(keyOf(partition), error?.message ?? null)
+        if (error !== null) rejected.add(keyOf(partition))
+      }
     }
-    const cancelled = cancel.length === 0 ? [] : await cancelMoves(client, cancel, { signal })
-    errors.push(...cancelled.flatMap(({ error }) => error ?? []))
+    let unchanged: ReadonlyMap<string, Error>
+    try {
+      unchanged = await this.#throttle.apply({ copies, rateOf: settings.isEnabled ? rateOf : null })
+      const errorOf = (move: ReasonedMove) =>
+        withAdded(move).adding.length > 0 ? (unchanged.get(move.topic) ?? null) : null
+      const throttled = decision.start.filter((move) => errorOf(move) === null)
+      for (const move of decision.start) if (!throttled.includes(move)) note({ ...move, error: errorOf(move) })
+      for (const outcome of await this.#start(throttled, { signal, started, beginMs })) note(outcome)
+    } finally {
+      this.#policy.putBack(decision.start.filter((move) => !started.includes(move) && !rejected.has(keyOf(move))))
+    }
+    if (cancel.length > 0) for (const outcome of await cancelMoves(client, cancel, { signal })) note(outcome)
     if (elect.length > 0) errors.push(...(await electPreferredLeaders(client, { signal, partitions: elect })))
     if (errors.length > 0) throw errors[0]
+    const [leftover] = [...unchanged].filter(([topic]) => !decision.start.some((move) => move.topic === topic))
     const hasWork = status.pendingMoves > 0 || this.#throttle.isSet
-    const pauseMs = Math.max(hasWork ? BUSY_PAUSE_MS : IDLE_PAUSE_MS, PAUSE_PER_READ * (observation.nowMs - beginMs))
-    return { status, started, observedMs: observation.nowMs, hasWork, pauseMs: Math.min(PAUSE_MS_MAX, pauseMs) }
+    const isBusy = status.pendingMoves > 0 || (hasWork && leftover === undefined)
+    const pauseMs = Math.max(isBusy ? BUSY_PAUSE_MS : IDLE_PAUSE_MS, PAUSE_PER_READ * (observation.nowMs - beginMs))
+    return {
+      status:
+        leftover === undefined || status.state === 'off' || status.state === 'blocked'
+          ? status
+          : { ...status, state: 'blocked', message: `The throttle cannot be updated: ${leftover[1].message}` },
+      started,
+      observedMs: observation.nowMs,
+      hasWork,
+      pauseMs: Math.min(PAUSE_MS_MAX, pauseMs),
+    }
   }
 
   /** Reading takes several requests, and one may wait for a broker that has failed since the first. So the brokers are listed again. */
   async #observe(signal: AbortSignal): Promise<Observation> {
     const client = this.#client
     const options = { signal, timeoutMs: RESPONSE_MS_MAX }
-    const snapshot = await readCluster(client, options)
-    const traffic = await this.#meter.read(snapshot.state, signal)
+    const stored = await readCluster(client, options)
+    const [snapshot, traffic] = await Promise.all([
+      this.#sizes.weigh(stored, options),
+      this.#meter.read(stored.state, signal),
+    ])
     await this.#throttle.read(snapshot, options)
     const nowMs = this.#clock.monotonicMs()
     const present = await presentBrokers(client, options)
@@ -114,22 +148,23 @@ export class Balancer {
     return { nowMs, snapshot, traffic, isOwn: (move) => this.#throttle.owns(move) }
   }
 
-  /** Adds the moves that have started to `started`, and returns the errors of the others. */
+  /** Adds the moves that have started to `started`. */
   async #start(
-    { start }: Decision,
+    start: readonly ReasonedMove[],
     { signal, started, beginMs }: { signal: AbortSignal; started: ReasonedMove[]; beginMs: number },
-  ): Promise<Error[]> {
+  ): Promise<Outcome[]> {
     if (start.length === 0) return []
     const client = this.#client
     // Kafka's protocol has no conditional reassignment, so look once more for one that an operator has just started.
-    const taken = new Set((await listPartitionReassignments(client, { signal })).map(keyOf))
-    const moves = start.filter((move) => !taken.has(keyOf(move)))
+    const running = (await listPartitionReassignments(client, { signal })).map(runningMoveOf)
+    const targets = new Map(running.map((move) => [keyOf(move), move.to.join()]))
+    const moves = start.filter((move) => targets.get(keyOf(move)) === move.replaces?.join())
     if (this.#clock.monotonicMs() - beginMs > OBSERVATION_AGE_MS_MAX)
-      return [new Error('Reading the cluster took too long to act on the result')]
+      throw new Error('Reading the cluster took too long to act on the result')
     const wanted = moves.map(({ topic, partition, to: replicas }) => ({ topic, partition, replicas }))
     const outcomes = await alterPartitionReassignments(client, wanted, { signal, allowReplicationFactorChange: false })
     const accepted = new Set(outcomes.filter(({ error }) => error === null).map(keyOf))
     started.push(...moves.filter((move) => accepted.has(keyOf(move))))
-    return outcomes.flatMap(({ error }) => error ?? [])
+    return outcomes
   }
 }

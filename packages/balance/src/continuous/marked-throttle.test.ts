@@ -51,7 +51,7 @@ async function readInto(throttle: MarkedThrottle, { isRunning }: { readonly isRu
   const partitions = [{ ...COPY, replicas: [1], leader: 1, bytes: 0, isMoving: isRunning }]
   const running = isRunning ? [{ ...COPY, replicas: [2, 1], removing: [1] }] : []
   const state = { brokers: [{ id: 1, rack: null }], partitions }
-  await throttle.read({ state, running, directories: [], racks: new Map() } satisfies Snapshot, {})
+  await throttle.read({ state, running, directories: [] } satisfies Snapshot, {})
 }
 
 /** In each step, the partition is moved by the balancer at 5,000 bytes per second, by one that is off, by another client, or not at all. */
@@ -81,6 +81,30 @@ const CASES: readonly (readonly [rule: string, before: Settings, steps: readonly
     { ...OWN, leaders: '7:1' },
     ['none', 'none'],
     { leaders: '7:1' },
+  ],
+  [
+    "the balancer's rate gives way to a rate for all brokers that is set later",
+    { ...OWN, rateOfAll: '100' },
+    ['own'],
+    { rateOfAll: '100', leaders: OWN.leaders, followers: OWN.followers },
+  ],
+  [
+    "the operator's entries of a moved partition stay",
+    { leaders: '0:1,0:5', followers: '0:7' },
+    ['own', 'own', 'none', 'none'],
+    { leaders: '0:1,0:5', followers: '0:7' },
+  ],
+  [
+    'the rates stay for a move that cannot be marked',
+    { rate: OWN.rate, leaders: '*', followers: '*' },
+    ['other', 'other', 'other'],
+    { rate: OWN.rate, leaders: '*', followers: '*' },
+  ],
+  [
+    'they are removed after it',
+    { leaders: '*', followers: '*' },
+    ['own', 'none', 'none'],
+    { leaders: '*', followers: '*' },
   ],
   ['a list of all replicas stays', { leaders: '*' }, ['own', 'none', 'none'], { leaders: '*' }],
 ]
@@ -112,6 +136,16 @@ test('a move is owned if it is marked and still copies to the same brokers', asy
     await readInto(throttle, { isRunning: true })
     assert.equal(throttle.owns(copy), isOwned, JSON.stringify([settings, copy]))
   }
+})
+
+test('a move that cannot be marked is owned by the run that has throttled it', async () => {
+  await write({ leaders: '*', followers: '*' })
+  const throttle = new MarkedThrottle(client)
+  await readInto(throttle, { isRunning: false })
+  assert.equal(throttle.owns(COPY), false)
+  await throttle.apply({ copies: [COPY], rateOf: () => 5000 })
+  await readInto(throttle, { isRunning: true })
+  assert.deepEqual([throttle.owns(COPY), throttle.owns({ ...COPY, adding: [3] })], [true, false])
 })
 
 test("a source's rate covers its new replicas twice, and its followers in the ISR once", () => {

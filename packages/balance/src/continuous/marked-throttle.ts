@@ -2,15 +2,18 @@
  * The continuous balancer's throttle. It carries marks, so that a later run can distinguish its own moves and settings from an operator's:
  *
  * - Each of its partitions has the entry `PARTITION:2147483647` in the lists of throttled replicas. No broker has that id.
+ * - An entry `PARTITION:B` that the operator had set before gets the companion `PARTITION:2147483646-B`, and stays when the move has ended.
+ * - A topic with `*` in both lists accepts no mark. Only the run that has started its moves knows them, and any run keeps the rates for them.
  * - Its rates end in the digits 777, and are set for single brokers. Any other rate is the operator's, and stays in force.
  *
  * As in throttle.ts, the rates are set first and removed last.
  */
 import type { Client } from '@ottla/client'
 import type { AdminOptions, ConfigChange, ConfigEntry } from '@ottla/client/admin'
-import { keyOf, type Snapshot } from '../snapshot.ts'
+import { keyOf } from '../cluster-state.ts'
+import type { Snapshot } from '../snapshot.ts'
 import { alterBroker, type Copy, describeRates, entriesOf, LISTS, type ListPart, listsOf, RATES } from '../throttle.ts'
-import { alterTopicConfigs } from '../topic-configs.ts'
+import { alterTopicConfigs, type OnTopicError } from '../topic-configs.ts'
 import { isMarkedRate, markedRate } from './rate-mark.ts'
 
 const MARK_BROKER = 2 ** 31 - 1
@@ -28,8 +31,14 @@ export interface WantedThrottle {
 export class MarkedThrottle {
   readonly #client: Client
   #rates = new Map<number, readonly ConfigEntry[]>()
+  /** The names of the rates that are set for all brokers. A rate for one broker would override them. */
+  #commonRates: readonly string[] = []
   #lists: readonly ListPart[] = []
-  #running: ReadonlySet<string> = new Set()
+  /** The topics whose lists were read. */
+  #read: ReadonlySet<string> = new Set()
+  #running: readonly Pick<Copy, 'topic' | 'partition'>[] = []
+  /** The new replicas of the copies that this run has last throttled. */
+  #throttled = new Map<string, readonly number[]>()
   /**
    * The marked partitions that had no move in the previous step, and whether the rates had no use. Something is removed only if it is unused
    * twice in a row, because a second balancer may be between setting its throttle and starting its move.
@@ -50,42 +59,59 @@ export class MarkedThrottle {
     const read = async (id: number) => [id, await describeRates(this.#client, id, options)] as const
     this.#rates = new Map(await Promise.all(state.brokers.map(({ id }) => read(id))))
     const hasRates = this.#rates.values().some(({ length }) => length > 0)
+    this.#commonRates = hasRates ? (await describeRates(this.#client, null, options)).map(({ name }) => name) : []
     const topics = new Set((hasRates ? state.partitions : running).map(({ topic }) => topic))
-    this.#lists = (await listsOf(this.#client, [...topics])).filter(({ entries }) => entries.length > 0)
-    this.#running = new Set(running.map(keyOf))
+    this.#read = topics
+    // A topic that cannot be read has no throttle that this run could remove, and `apply` reports it if it needs one.
+    const lists = await listsOf(this.#client, [...topics], (topic) => topics.delete(topic))
+    this.#lists = lists.filter(({ entries }) => entries.length > 0)
+    this.#running = running
   }
 
   /** Whether the move is marked, and still copies to the brokers for which it was throttled. */
   owns(copy: Copy): boolean {
+    if (this.#isUnmarkable(copy)) {
+      const adding = this.#throttled.get(keyOf(copy))
+      return adding !== undefined && copy.adding.every((id) => adding.includes(id))
+    }
     const followers = this.#entriesIn(copy.topic, LISTS[1])
     const isMarked = LISTS.some((list) => this.#entriesIn(copy.topic, list).includes(markOf(copy)))
     return isMarked && (followers.includes('*') || entriesOf([copy], LISTS[1]).every((one) => followers.includes(one)))
   }
 
-  /** Throttles these copies, and removes the rest of the balancer's throttle. Must be called before new moves start. */
-  async apply({ copies, rateOf }: WantedThrottle): Promise<void> {
-    if (copies.length > 0 && rateOf !== null) await this.#changeRates((id, rate) => newRate(rate, rateOf(id)))
+  /**
+   * Throttles these copies, and removes the rest of the balancer's throttle. Must be called before new moves start. Returns the errors of
+   * the topics whose lists could not be changed.
+   */
+  async apply({ copies, rateOf }: WantedThrottle): Promise<ReadonlyMap<string, Error>> {
+    const errors = new Map<string, Error>()
+    const onError: OnTopicError = (topic, error) => errors.set(topic, error)
+    const unread = [...new Set(copies.map(({ topic }) => topic)).difference(this.#read)]
+    this.#lists = [...this.#lists, ...(await listsOf(this.#client, unread, onError))]
+    await this.#changeRates((id, rate) => (copies.length > 0 && rateOf !== null ? newRate(rate, rateOf(id)) : rate))
     const marked = this.#marked()
-    const wanted = new Set(copies.map(keyOf))
-    const unused = marked.filter((one) => !wanted.has(keyOf(one)) && !this.#running.has(keyOf(one)))
+    const used = new Set([...copies, ...this.#running].map(keyOf))
+    const unused = marked.filter((one) => !used.has(keyOf(one)))
     const ended = unused.filter((one) => this.#unused.has(keyOf(one)))
-    await this.#changeLists(ended, (partitions, { list, entries }) => {
-      const gone = entries.filter((entry) => partitions.some(({ partition }) => entry.startsWith(`${partition}:`)))
-      if (gone.length === 0) return []
-      // Delete the setting if its list becomes empty, because an empty list would remain as a topic override.
-      if (gone.length === entries.length) return [{ name: list, operation: 'delete', value: null }]
-      return [{ name: list, operation: 'subtract', value: gone.join(',') }]
-    })
-    await this.#changeLists(copies, (own, { list, entries }) => {
-      const missing = [...entriesOf(own, list), ...own.map(markOf)].filter((entry) => !entries.includes(entry))
-      // A list with `*` throttles all replicas, and accepts no other entry.
-      if (missing.length === 0 || entries.includes('*')) return []
-      return [{ name: list, operation: 'append', value: missing.join(',') }]
-    })
-    const areRatesUnused = copies.length === 0 && unused.length === marked.length
-    if (areRatesUnused && this.#wereRatesUnused && ended.length === marked.length) await this.#changeRates(() => null)
+    await this.#changeLists(ended, removalOf, onError)
+    await this.#changeLists(
+      copies.filter(({ topic }) => !errors.has(topic)),
+      additionOf,
+      onError,
+    )
+    this.#throttled = new Map(copies.map((copy) => [keyOf(copy), copy.adding]))
+    const areRatesUnused =
+      copies.length === 0 && unused.length === marked.length && !this.#running.some((move) => this.#isUnmarkable(move))
+    // The rates stay with a mark that could not be removed, because the lists are read only while there are rates.
+    const areMarksGone = ended.length === marked.length && errors.size === 0
+    if (areRatesUnused && this.#wereRatesUnused && areMarksGone) await this.#changeRates(() => null)
     this.#unused = new Set(unused.map(keyOf))
     this.#wereRatesUnused = areRatesUnused
+    return errors
+  }
+
+  #isUnmarkable({ topic }: Pick<Copy, 'topic'>): boolean {
+    return LISTS.every((list) => this.#entriesIn(topic, list).includes('*'))
   }
 
   #entriesIn(topic: string, list: ListPart['list']): readonly string[] {
@@ -104,6 +130,7 @@ export class MarkedThrottle {
   async #changeLists<Row extends Pick<Copy, 'topic'>>(
     rows: readonly Row[],
     changesOf: (ofTopic: readonly Row[], part: ListPart) => ConfigChange[],
+    onError: OnTopicError,
   ): Promise<void> {
     const changes = Array.from(
       Map.groupBy(rows, ({ topic }) => topic),
@@ -112,7 +139,7 @@ export class MarkedThrottle {
         return [topic, ofTopic] as const
       },
     )
-    await alterTopicConfigs(this.#client, new Map(changes.filter(([, ofTopic]) => ofTopic.length > 0)))
+    await alterTopicConfigs(this.#client, new Map(changes.filter(([, ofTopic]) => ofTopic.length > 0)), onError)
   }
 
   /** Changes the rates that are not the operator's. Null stands for no rate. */
@@ -122,7 +149,7 @@ export class MarkedThrottle {
         const rate = rates.find((one) => one.name === name)
         if (rate !== undefined && !isOwnRate(rate)) return []
         const current = rate?.value ?? null
-        const value = rateOf(id, current)
+        const value = this.#commonRates.includes(name) ? null : rateOf(id, current)
         return value === current ? [] : [{ name, operation: value === null ? 'delete' : 'set', value }]
       })
       await alterBroker(this.#client, id, changes)
@@ -143,6 +170,40 @@ export function catchUpRate(
     return adding.includes(id) ? TRAFFIC_HEADROOM : 0
   }
   return copies.reduce((sum, copy) => sum + multipleOf(copy) * bytesInOf(copy), 0)
+}
+
+function additionOf(copies: readonly Copy[], { list, entries }: ListPart): ConfigChange[] {
+  // A list with `*` throttles all replicas, and accepts no other entry.
+  if (entries.includes('*')) return []
+  const unmarked = copies.filter((copy) => !entries.includes(markOf(copy)))
+  const companions = entries.filter((entry) => unmarked.some((copy) => isOf(copy, entry))).map(companionOf)
+  const missing = [...entriesOf(copies, list), ...copies.map(markOf), ...companions].filter(
+    (entry) => !entries.includes(entry),
+  )
+  return missing.length === 0 ? [] : [{ name: list, operation: 'append', value: missing.join(',') }]
+}
+
+function removalOf(partitions: readonly Pick<Copy, 'partition'>[], { list, entries }: ListPart): ConfigChange[] {
+  const marked = partitions.filter((one) => entries.includes(markOf(one)))
+  const isOfOperator = (entry: string): boolean =>
+    brokerIn(entry) < MARK_BROKER / 2 && entries.includes(companionOf(entry))
+  const gone = entries.filter((entry) => marked.some((one) => isOf(one, entry)) && !isOfOperator(entry))
+  if (gone.length === 0) return []
+  // Delete the setting if its list becomes empty, because an empty list would remain as a topic override.
+  if (gone.length === entries.length) return [{ name: list, operation: 'delete', value: null }]
+  return [{ name: list, operation: 'subtract', value: gone.join(',') }]
+}
+
+function isOf({ partition }: Pick<Copy, 'partition'>, entry: string): boolean {
+  return entry.startsWith(`${partition}:`)
+}
+
+function brokerIn(entry: string): number {
+  return Number(entry.slice(entry.indexOf(':') + 1))
+}
+
+function companionOf(entry: string): string {
+  return `${Number.parseInt(entry, 10)}:${Math.max(0, MARK_BROKER - 1 - brokerIn(entry))}`
 }
 
 function isOwnRate({ source, value }: ConfigEntry): boolean {

@@ -2,8 +2,10 @@
  * Finds the partitions that another client moves. The move of a small partition begins and ends between two observations, so it shows only
  * as a change of replicas that the balancer has not asked for.
  */
+
+import { keyOf } from '../cluster-state.ts'
 import type { RunningMove } from '../moves.ts'
-import { keyOf, type Snapshot } from '../snapshot.ts'
+import type { Snapshot } from '../snapshot.ts'
 
 /** How long after its last sight a move of the balancer may still show as a change. */
 const OWN_MS = 60_000

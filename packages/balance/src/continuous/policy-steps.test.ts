@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LogDirectory, RunningReassignment } from '@ottla/client/admin'
+import { ProtocolError } from '@ottla/protocol'
 import type { BalancedBroker, BalancedPartition } from '../cluster-state.ts'
 import { NO_CAPACITY } from '../snapshot.ts'
 import { type Decision, Policy } from './policy.ts'
@@ -77,10 +78,15 @@ function policyOf(first: Cluster) {
         leader,
         bytes: GB,
         isMoving: moving.some((one) => one.partition === partition),
+        lagging: moving.find((one) => one.partition === partition)?.adding ?? [],
         ...more,
       }
     })
-    const state = { brokers: idsIn(brokers).map((id) => ({ id, rack: null, ...of[id] })), partitions }
+    const state = {
+      brokers: idsIn(brokers).map((id) => ({ id, rack: racks[id - 1] ?? null, ...of[id] })),
+      racks: new Map(Array.from(racks, (rack, index) => [index + 1, rack])),
+      partitions,
+    }
     const traffic = new Map(
       bytesIn.map((bytes, partition) => [`t-${partition}`, { bytesIn: bytes, bytesOut: 0, requests: 0 }]),
     )
@@ -91,7 +97,6 @@ function policyOf(first: Cluster) {
           state,
           running: moving,
           directories,
-          racks: new Map(Array.from(racks, (rack, index) => [index + 1, rack])),
         },
         traffic,
         isOwn: () => isOwn,
@@ -204,7 +209,7 @@ test('excluded topics stay, and excluded brokers get nothing', () => {
     assert.equal(planned({ brokers: '12', rows, settings }).next, next)
 })
 
-test('a move is cancelled if it waits for a failed broker, or copies to one that is cordoned or full', () => {
+test('a move is cancelled if it copies to a broker that has failed, is cordoned or is full', () => {
   for (const [move, freeBytes, nowMs, isCancelled] of [
     ['0:1>2', undefined, 1, false],
     ['0:1>2', 1, 1, false],
@@ -359,4 +364,160 @@ test('a few bytes count as uneven only in the first hour after a broker has join
 test('the bytes of an excluded topic count, although it stays', () => {
   const rows: Row[] = [['1', { topic: 'pinned', bytes: 2 * GB }], '1', '1']
   assert.equal(planned({ brokers: '12', rows, settings: { excludedTopics: ['pinned'] } }).next, '1:2 2:2')
+})
+
+/** Broker 9 fails during the move of partition 0. */
+// biome-ignore format: a table
+const REDIRECTIONS: readonly (readonly [rule: string, brokers: string, move: string, lagging: string, start: string])[] = [
+  ['the replica that was to leave stays', '1234', '129>429', '9', '0:421'],
+  ['an unfinished copy continues', '1234', '129>429', '49', '0:421'],
+  ['a second failure during healing gets another broker', '1234567', '198>194', '89', '0:124'],
+]
+
+for (const [rule, brokers, move, lagging, expected] of REDIRECTIONS) {
+  test(`a move that waits for a failed broker is not cancelled: ${rule}`, () => {
+    const rows: Row[] = [[move.split('>')[1]!, { lagging: idsIn(lagging) }]]
+    const at = policyOf({ brokers, rows, running: [`0:${move}`] })
+    at(0)
+    const { start, cancel, status } = at(MINUTE_MS)
+    assert.deepEqual([textOf(start), cancel, textOf(status.running)], [expected, [], expected])
+  })
+}
+
+test('a move that can get no other broker keeps its copy, and blocks the balancer', () => {
+  const cordoned = { freeBytes: NO_CAPACITY }
+  const rows: Row[] = [['194', { lagging: [8, 9] }]]
+  const of = { 2: cordoned, 3: cordoned, 5: cordoned, 6: cordoned, 7: cordoned }
+  const at = policyOf({ brokers: '1234567', rows, running: ['0:198>194'], of })
+  at(0)
+  const { start, cancel, status } = at(MINUTE_MS)
+  assert.deepEqual([start, cancel, status.state], [[], [], 'blocked'])
+})
+
+test('a copy in the ISR stays although another copy of its move is on a failed broker', () => {
+  const at = policyOf({ brokers: '1234', rows: [['49', { lagging: [9] }]], running: ['0:12>49'] })
+  at(0)
+  const { start, cancel } = at(MINUTE_MS)
+  assert.deepEqual([textOf(start), cancel], ['0:41', []])
+})
+
+test('of the replicas that were to leave, the one in the rack of the failed broker stays', () => {
+  const at = policyOf({ brokers: '12345', racks: 'abaaab', rows: [['654', { lagging: [6] }]], running: ['0:123>654'] })
+  at(0)
+  assert.equal(textOf(at(MINUTE_MS).start), '0:254')
+})
+
+test('a planned move that would weaken its partition by the time it starts is dropped, and reported', () => {
+  const { at, next } = planned({ brokers: '123', rows: ['12', '21', '12', '21'], racks: 'abc' })
+  const { start, status } = at(21_000, { racks: 'aba' })
+  assert.deepEqual([next.split(' ').length, start.length, status.state], [2, 1, 'blocked'])
+  assert.match(status.message, /would weaken it$/)
+})
+
+test('a rejected move stops no other, and blocks the balancer until it has been accepted', () => {
+  const at = policyOf({ brokers: '1234', rows: ['19', '29'] })
+  at(0)
+  at(MINUTE_MS)
+  assert.equal(textOf(at(61_000).start), '0:13 1:24')
+  at.policy.noteOutcome('t-0', 'Invalid')
+  at.policy.noteOutcome('t-1', null)
+  const rows = ['19', '24']
+  const retries: number[] = []
+  for (let nowMs = 62_000; nowMs < 20 * MINUTE_MS; nowMs += 1_000) {
+    const { start, status } = at(nowMs, { rows })
+    assert.match(`${status.state} ${status.message}`, /^blocked .*rejected: 1\. t-0 .*: Invalid/)
+    if (start.some(({ partition }) => partition === 0)) retries.push(nowMs)
+    if (retries.at(-1) === nowMs) at.policy.noteOutcome('t-0', 'Invalid')
+  }
+  assert.ok(retries.length > 20 && retries.length < 120, `${retries.length}`)
+  let nowMs = 20 * MINUTE_MS
+  while (at(nowMs, { rows }).start.length === 0) nowMs += 1_000
+  at.policy.noteOutcome('t-0', null)
+  assert.equal(at(nowMs + 1_000, { rows: ['13', '24'], running: ['0:19>13'] }).status.state, 'moving')
+})
+
+test('a rejection is forgotten when its move is no longer needed', () => {
+  const { at } = planned(UNEVEN)
+  at(21_000)
+  at.policy.noteOutcome('t-0', 'Invalid')
+  const even = { rows: ['1'], brokers: '12' }
+  assert.deepEqual([at(22_000, even).status.state, at(52_000, even).status.state], ['blocked', 'idle'])
+})
+
+test('a move that has come no closer to its end for two minutes blocks the balancer, and gives up its place', () => {
+  const sized = (...sizes: number[]): LogDirectory[] =>
+    sizes.map((sizeBytes, index) => {
+      const replicas = [{ topic: 't', partition: 0, sizeBytes, offsetLag: 0, isFuture: false }]
+      return { nodeId: index + 1, path: '/', error: null, isCordoned: false, totalBytes: -1, usableBytes: -1, replicas }
+    })
+  const at = policyOf({ brokers: '12', rows: ['2', '1'], running: ['0:1>2'] })
+  const stateAt = (nowMs: number, ...sizes: number[]) => at(nowMs, { directories: sized(...sizes) }).status.state
+  stateAt(0, 100, 0)
+  assert.deepEqual(
+    [stateAt(60_000, 100, 10), stateAt(179_999, 150, 50), stateAt(180_000, 200, 90), stateAt(181_000, 200, 111)],
+    ['moving', 'moving', 'blocked', 'moving'],
+  )
+  // Retention deletes 100 bytes of the old replica, and then of the new one.
+  assert.deepEqual(
+    [stateAt(200_000, 300, 250), stateAt(210_000, 200, 250), stateAt(220_000, 200, 150), stateAt(330_000, 200, 160)],
+    ['moving', 'moving', 'moving', 'moving'],
+  )
+  const running = Array.from({ length: 20 }, (_, i) => `${i}:1>2`)
+  const busy = planned({ brokers: '12', rows: [...Array(20).fill('2'), ...Array(100).fill('1')], running }).at
+  assert.deepEqual([busy(119_999).start.length, busy(120_000).start.length], [0, 20])
+})
+
+test('replicas that arrive at a broker together must fit into one of its log directories', () => {
+  const of = { 2: { freeBytes: 3 * GB, replicaBytesMax: 1.5 * GB } }
+  const { at, next } = planned({ brokers: '12', rows: ['1', '1', '1', '1'], of })
+  assert.deepEqual([next, textOf(at(21_000).start)], ['0:2 1:2', '0:2'])
+})
+
+test('a move that has filled a disk is reported, and repeated only with twice the room', () => {
+  const withRoom = (freeBytes: number) => ({ of: { 2: { freeBytes } } })
+  const { at } = planned({ ...UNEVEN, ...withRoom(1.5 * GB) })
+  at(21_000)
+  assert.equal(at(22_000, { rows: ['2', '1'], running: ['0:1>2'], ...withRoom(0) }).cancel.length, 1)
+  const { state, message, next } = at(60_000).status
+  assert.deepEqual([state, next], ['blocked', []])
+  assert.match(message, /t-0 .* was cancelled, because a disk of broker 2/)
+  assert.equal(textOf(at(90_000, withRoom(2.1 * GB)).status.next), '0:2')
+})
+
+test('an idle status names the brokers that get nothing', () => {
+  const at = policyOf({
+    brokers: '123',
+    rows: ['1'],
+    of: { 2: { freeBytes: NO_CAPACITY } },
+    settings: { excludedBrokers: [3] },
+  })
+  at(0)
+  assert.match(at(20_000).status.message, /are even\. Cordoned .*: brokers 2, 3$/)
+})
+
+test('a partition that an operator has put into one rack is spread only after a day', () => {
+  const at = policyOf({ brokers: '123', racks: 'aab', rows: ['13', '23', '12'] })
+  at(0, { rows: ['13', '23', '13'] })
+  at(1_000)
+  const spreads = (nowMs: number) => at(nowMs).status.next.some(({ reason }) => reason.startsWith('spreads'))
+  assert.deepEqual([spreads(2 * MINUTE_MS), spreads(25 * 60 * MINUTE_MS)], [false, true])
+})
+
+test('an offline replica is replaced after the failure time of disks, which starts again if it recovers', () => {
+  const rows: Row[] = [['12', { lagging: [2], offline: [2] }]]
+  const at = policyOf({ brokers: '123', rows, settings: { diskFailureMs: MINUTE_MS } })
+  at(0)
+  at(30_000, { rows: ['12'] })
+  at(40_000)
+  assert.deepEqual([textOf(at(99_999).status.next), textOf(at(100_000).status.next)], ['', '0:13'])
+})
+
+test('nothing is copied while the disks of a third of the brokers have failed', () => {
+  const error = new ProtocolError('KAFKA_STORAGE_ERROR')
+  const directories = [2, 3].map((nodeId) => {
+    return { nodeId, path: '/', error, isCordoned: false, totalBytes: -1, usableBytes: -1, replicas: [] }
+  })
+  const rows: Row[] = [['12', { lagging: [2], offline: [2] }]]
+  const { state, message } = policyOf({ brokers: '1234', rows, directories, settings: { diskFailureMs: 0 } })(0).status
+  assert.deepEqual([state, /large outage.*brokers 2, 3/.test(message)], ['blocked', true])
 })

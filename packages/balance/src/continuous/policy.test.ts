@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
-import { keyOf, NO_CAPACITY, type Snapshot } from '../snapshot.ts'
+import { keyOf } from '../cluster-state.ts'
+import { NO_CAPACITY, type Snapshot } from '../snapshot.ts'
 import { Policy } from './policy.ts'
 import type { BalancerStatus, ReasonedMove } from './status.ts'
 
@@ -109,7 +110,7 @@ class Model {
       const freeBytes = this.cordoned.has(id) ? NO_CAPACITY : Math.max(0, usableBytes - totalBytes / 10)
       return { id, rack: null, freeBytes }
     })
-    return { state: { brokers, partitions }, running: [], directories, racks: new Map() }
+    return { state: { brokers, partitions }, running: [], directories }
   }
 }
 

@@ -3,15 +3,21 @@
  * averages and the rest of a plan. A new instance continues from the cluster's state (README.md).
  */
 import { DAY_MS } from '@ottla/base/time'
-import type { BalancedPartition, ClusterState } from '../cluster-state.ts'
+import { type BalancedPartition, type ClusterState, keyOf } from '../cluster-state.ts'
 import { MOVES_IN_FLIGHT_MAX } from '../execution.ts'
 import { type RunningMove, runningMoveOf, withAdded } from '../moves.ts'
 import { brokersText, type Move } from '../plan.ts'
-import { keyOf, NO_CAPACITY, type Snapshot } from '../snapshot.ts'
+import { harmless } from '../redundancy.ts'
+import { cordonedBrokers, NO_CAPACITY, type Snapshot } from '../snapshot.ts'
 import { type TrafficByPartition, withTraffic } from '../traffic.ts'
 import * as aims from './aims.ts'
+import { FailedLogs, type FailedLogsNow } from './failed-logs.ts'
+import { heal, type IsLost } from './healing.ts'
 import { OthersMoves } from './others-moves.ts'
 import { largeOutage } from './outage.ts'
+import { type Reconsidered, reconsider } from './reconsider.ts'
+import { Room } from './room.ts'
+import { Setbacks } from './setbacks.ts'
 import type { BalancerSettings, BalancerStatus, ReasonedMove } from './status.ts'
 import { TrafficMean } from './traffic-mean.ts'
 
@@ -32,6 +38,7 @@ const LEADERSHIP_MS = 5 * MINUTE_MS
 /** How long a broker may take to delete a replica that has moved away. */
 const DELETION_MS = 5 * MINUTE_MS
 
+const PLANNING = 'The moves have ended, and the next plan is due'
 const EVEN = 'The replicas, bytes and traffic are even'
 const LIMITS_OF_BYTES = 'A partition is copied at most once a day, and only where racks, traffic and disk space allow'
 const LIMITS_OF_TRAFFIC =
@@ -61,23 +68,31 @@ type Verdict = Pick<BalancerStatus, 'state' | 'message'>
 interface View {
   readonly nowMs: number
   readonly snapshot: Snapshot
-  /** Excluded topics count as moving, excluded brokers as cordoned, and the moves in progress have taken their disk space. */
+  /** Excluded and skipped partitions count as moving, excluded brokers as cordoned, and the moves in progress have taken their space. */
   readonly state: ClusterState
   readonly own: readonly RunningMove[]
   /** The brokers that have replicas and are not running, and those among them that have been gone for too long. */
   readonly gone: readonly number[]
   readonly failed: readonly number[]
+  readonly logs: FailedLogsNow
+  readonly isLost: IsLost
+  /** Whether the partition must be left as it is. */
+  readonly isExcluded: (partition: Pick<Move, 'topic' | 'partition'>) => boolean
 }
 
 export class Policy {
   readonly #recentTraffic = new TrafficMean(LEADERSHIP_MS)
   readonly #dailyTraffic = new TrafficMean(DAY_MS)
   readonly #others = new OthersMoves()
+  readonly #setbacks = new Setbacks()
+  readonly #failedLogs = new FailedLogs()
   readonly #goneSinceMs = new Map<number, number>()
   /** When each partition was last copied for evenness, or by another client. */
   readonly #copiedMs = new Map<string, number>()
   /** When a replica was last leaving each broker. */
   readonly #shedMs = new Map<number, number>()
+  /** The partitions whose move in progress replaces a lost replica. */
+  readonly #healing = new Set<string>()
   #started = new Map<string, ReasonedMove>()
   #queue: readonly ReasonedMove[] = []
   #aim: Aim = 'evenness'
@@ -108,20 +123,34 @@ export class Policy {
     }
     const wait = this.#waitOf(view, settings)
     if (wait !== null && this.#aim !== 'healing') this.#dropPlan()
-    const start = this.#take(view)
+    const room = new Room(view.snapshot, view.state)
+    const { cancel, redirected } = this.#reconsider(view, room)
+    const wanted = [...redirected, ...this.#take(view, room)]
+    const start = harmless(view.snapshot, wanted)
+    for (const move of wanted)
+      if (!start.includes(move)) this.noteOutcome(keyOf(move), `Its move to ${brokersText(move.to)} would weaken it`)
     const haveMovesEnded = this.#started.size > 0 && view.own.length === 0
     const isDue = haveMovesEnded || view.nowMs - this.#plannedMs >= PLAN_INTERVAL_MS
-    if (isDue && start.length === 0 && this.#queue.length === 0) this.#plan(view, { mayBalance: wait === null })
-    const verdict = this.#verdict.state === 'blocked' ? this.#verdict : (wait ?? this.#verdict)
-    const cancel = view.own.filter((move) => isHopeless(move, view))
-    for (const move of cancel) this.#copiedMs.delete(keyOf(move))
+    if (cancel.length + redirected.length > 0)
+      this.#plannedMs = Math.min(this.#plannedMs, view.nowMs - PLAN_INTERVAL_MS)
+    else if (isDue && start.length === 0 && this.#queue.length === 0) this.#plan(view, { mayBalance: wait === null })
     const elect = wait === null ? withoutPreferredLeader(view.state) : []
-    return { start, cancel, elect, status: this.#statusOf(view, { verdict, start }) }
+    return { start, cancel, elect, status: this.#statusOf(view, { verdict: this.#verdictOf(view, wait), start }) }
+  }
+
+  /** Takes the cluster's response to a move or a cancellation. A rejected one is tried again later, and stops no other. */
+  noteOutcome(key: string, rejection: string | null): void {
+    if (rejection === null) this.#setbacks.noteAccepted(key)
+    else {
+      this.#setbacks.noteRejected(key, rejection)
+      if (this.#aim === 'evenness') this.#copiedMs.delete(key)
+      this.#plannedMs = Math.min(this.#plannedMs, this.#observedMs! - PLAN_INTERVAL_MS)
+    }
   }
 
   /** Takes back moves of the last decision that have not started. They are tried again, and do not count as the day's copy. */
   putBack(moves: readonly ReasonedMove[]): void {
-    this.#queue = [...moves, ...this.#queue]
+    this.#queue = [...moves.filter(({ replaces }) => replaces === undefined), ...this.#queue]
     if (this.#aim === 'evenness') for (const move of moves) this.#copiedMs.delete(keyOf(move))
   }
 
@@ -130,9 +159,14 @@ export class Policy {
     this.#observedMs = nowMs
     this.#recentTraffic.add(traffic, elapsedMs)
     this.#dailyTraffic.add(traffic, elapsedMs)
-    const state = usableState(snapshot, settings)
     const running = snapshot.running.map(runningMoveOf)
     const own = running.filter(isOwn)
+    this.#setbacks.observe(snapshot, { own, nowMs })
+    const isExcluded: View['isExcluded'] = (one) =>
+      isExcludedTopic(one.topic, settings) || this.#setbacks.isSkipped(keyOf(one))
+    const usable = usableState(snapshot, { isExcluded, excludedBrokers: settings.excludedBrokers })
+    const state = { ...usable, brokers: usable.brokers.map((broker) => this.#setbacks.limited(broker)) }
+    for (const key of this.#healing) if (!own.some((move) => keyOf(move) === key)) this.#healing.delete(key)
     for (const move of running) this.#noteShedding(move, nowMs)
     for (const move of own) this.#others.noteOwn(keyOf(move), nowMs)
     for (const key of this.#others.find(snapshot, { foreign: running.filter((move) => !own.includes(move)), nowMs })) {
@@ -148,12 +182,16 @@ export class Policy {
       if (!gone.includes(id) || elapsedMs > GAP_MS_MAX || isRecovering) this.#goneSinceMs.delete(id)
     for (const id of gone) if (!this.#goneSinceMs.has(id)) this.#goneSinceMs.set(id, nowMs)
     const failed = gone.filter((id) => nowMs - this.#goneSinceMs.get(id)! >= settings.brokerFailureMs)
-    const view = { nowMs, snapshot, state, own, gone, failed }
+    if (elapsedMs > GAP_MS_MAX) this.#failedLogs.reset()
+    const logs = this.#failedLogs.observe(state, { nowMs, failureMs: settings.diskFailureMs })
+    const isLost: IsLost = (one, id) =>
+      failed.includes(id) || (logs.lost.size > 0 && logs.lost.get(keyOf(one))?.includes(id) === true)
+    const view = { nowMs, snapshot, state, own, gone, failed, logs, isLost, isExcluded }
     this.#noteChanges(view, settings)
     return view
   }
 
-  #noteChanges({ nowMs, state, gone, failed }: View, settings: BalancerSettings): void {
+  #noteChanges({ nowMs, state, gone, failed, logs }: View, settings: BalancerSettings): void {
     const open = state.brokers.filter(({ freeBytes }) => freeBytes !== NO_CAPACITY).map(({ id }) => id)
     if (open.some((id) => !this.#members.has(id))) {
       this.#joinedMs = nowMs
@@ -161,7 +199,8 @@ export class Policy {
       this.#ledMs = Number.NEGATIVE_INFINITY
     }
     this.#members = new Set([...open, ...gone.filter((id) => !failed.includes(id))])
-    const circumstances = JSON.stringify([state.brokers.map(({ id }) => id), open, failed, settings])
+    const damaged = [...new Set([...logs.lost.values()].flat())].sort((a, b) => a - b)
+    const circumstances = JSON.stringify([state.brokers.map(({ id }) => id), open, failed, damaged, settings])
     if (circumstances !== this.#circumstances) this.#changedMs = nowMs
     const isOld = this.#queue.length > 0 && nowMs - this.#plannedMs > PLAN_AGE_MS_MAX
     if (circumstances !== this.#circumstances || isOld) this.#dropPlan()
@@ -178,48 +217,79 @@ export class Policy {
   }
 
   /** Returns why nothing at all may start, or null. */
-  #haltOf({ snapshot, state, gone, failed }: View, { isEnabled }: BalancerSettings): Verdict | null {
+  #haltOf(view: View, { isEnabled }: BalancerSettings): Verdict | null {
+    const { state, gone, failed, logs } = view
     if (!isEnabled) return { state: 'off', message: 'No move starts. Those in progress continue with their throttle' }
+    const down = downBrokers(view)
     const members = [...state.brokers.map(({ id }) => id), ...gone].map((id) => {
-      return { id, host: state.hosts?.get(id), rack: snapshot.racks.get(id) ?? null, isGone: gone.includes(id) }
+      return { id, host: state.hosts?.get(id), rack: state.racks?.get(id) ?? null, isGone: down.includes(id) }
     })
     const outage = largeOutage(members)
     this.#isInOutage = outage !== null
     if (outage === null) return null
-    const message = `Nothing is copied in a large outage: ${outage} (${brokersText(gone)})`
+    const message = `Nothing is copied in a large outage: ${outage} (${brokersText(down)})`
     // With three hosts, every restart looks like this.
-    if (failed.length === 0) return { state: 'waiting', message }
-    const advice = `Start them, or if they are lost: ottla cluster drain ${gone.join(' ')} --execute`
+    if (failed.length === 0 && logs.lost.size === 0) return { state: 'waiting', message }
+    const advice = `Start them, or if they are lost: ottla cluster drain ${down.join(' ')} --execute`
     return { state: 'blocked', message: `${message}. ${advice}` }
   }
 
   /** Returns why only healing may start, or null. */
   #waitOf({ nowMs, gone, failed }: View, { brokerFailureMs }: BalancerSettings): Verdict | null {
     const waiting = (message: string): Verdict => ({ state: 'waiting', message })
-    const inTime = (atMs: number): string => `in ${Math.ceil((atMs - nowMs) / 1000)} s`
     const absent = gone.find((id) => !failed.includes(id))
     if (absent !== undefined) {
-      const when = inTime(this.#goneSinceMs.get(absent)! + brokerFailureMs)
+      const when = inTime(this.#goneSinceMs.get(absent)! + brokerFailureMs - nowMs)
       return waiting(`Broker ${absent} is not running. Unless it returns, its replicas are recreated on others ${when}`)
     }
     if (nowMs - this.#othersMs < OTHERS_MS)
       return waiting('Another client is reassigning partitions. Balancing resumes a minute after its last move')
     if (nowMs - this.#changedMs >= SETTLE_MS) return null
     return waiting(
-      `Watching the brokers and their traffic. The next plan is made ${inTime(this.#changedMs + SETTLE_MS)}`,
+      `Watching the brokers and their traffic. The next plan is made ${inTime(this.#changedMs + SETTLE_MS - nowMs)}`,
     )
+  }
+
+  #verdictOf({ nowMs, own, logs: { next } }: View, wait: Verdict | null): Verdict {
+    const { obstacle } = this.#setbacks
+    if (obstacle !== null) {
+      // A skipped partition would also be the example in the plan's obstacle, so that comes second.
+      const more = this.#verdict.state === 'blocked' ? `. ${this.#verdict.message}` : ''
+      return { state: 'blocked', message: obstacle + more }
+    }
+    if (this.#verdict.state === 'blocked') return this.#verdict
+    if (wait !== null || next === null || own.length + this.#queue.length > 0) return wait ?? this.#verdict
+    const advice = `Unless they recover, they are recreated on other brokers ${inTime(next.atMs - nowMs)}`
+    return { state: 'waiting', message: `Replicas on broker ${next.broker} are offline. ${advice}` }
+  }
+
+  #reconsider(view: View, room: Room): Pick<Reconsidered, 'cancel' | 'redirected'> {
+    const own = view.own.filter((move) => !this.#setbacks.isSkipped(keyOf(move)))
+    const { cancel, redirected, overflows } = reconsider(own, { ...view, healing: this.#healing })
+    for (const { key, ...overflow } of overflows) this.#setbacks.noteOverflow(key, overflow)
+    for (const move of cancel) this.#copiedMs.delete(keyOf(move))
+    const fits = (move: ReasonedMove): boolean => {
+      const { adding } = withAdded(move)
+      return room.take(
+        adding.filter((id) => !move.replaces!.includes(id)),
+        move.bytes / adding.length,
+      )
+    }
+    return { cancel, redirected: redirected.filter(fits) }
   }
 
   /**
    * Takes the next moves of the plan that still fit the cluster. A plan is made in one step and started in the next, so a move starts only
    * if two observations agree on its replicas. A single one can show the old and the new replicas of a move that has just ended.
    */
-  #take({ nowMs, state, own, gone, failed }: View): ReasonedMove[] {
+  #take({ nowMs, state, own, gone, isLost }: View, room: Room): ReasonedMove[] {
     const partitions = new Map(state.partitions.map((one) => [keyOf(one), one]))
-    const free = new Map(state.brokers.map(({ id, freeBytes = Number.POSITIVE_INFINITY }) => [id, freeBytes]))
     // Healing does not wait for the moves of other aims.
-    const rivals = this.#aim === 'healing' ? own.filter(({ from }) => from.some((id) => failed.includes(id))) : own
-    const slots = MOVES_IN_FLIGHT_MAX - rivals.filter(({ to }) => !to.some((id) => gone.includes(id))).length
+    const rivals = this.#aim === 'healing' ? own.filter((move) => move.from.some((id) => isLost(move, id))) : own
+    const copying = rivals.filter(({ to }) => !to.some((id) => gone.includes(id)))
+    // Stalled moves leave their places to others, but only once: under a rate that is too low, those stall as well.
+    const stalled = copying.filter((move) => this.#setbacks.hasStalled(keyOf(move)))
+    const slots = MOVES_IN_FLIGHT_MAX - copying.length + Math.min(MOVES_IN_FLIGHT_MAX, stalled.length)
     const start: ReasonedMove[] = []
     let taken = 0
     for (; taken < this.#queue.length && start.length < slots; taken++) {
@@ -227,8 +297,9 @@ export class Policy {
       const now = partitions.get(keyOf(move))
       if (now === undefined || now.isMoving || now.leader < 0 || now.replicas.join() !== move.from.join()) continue
       const { adding } = withAdded(move)
-      if (adding.some((id) => free.get(id)! <= now.bytes)) continue
-      for (const id of adding) free.set(id, free.get(id)! - now.bytes)
+      if (!room.take(adding, now.bytes)) continue
+      if (this.#aim === 'healing') this.#healing.add(keyOf(move))
+      if (adding.length > 0) this.#setbacks.noteCopy(keyOf(move))
       if (adding.length > 0 && this.#aim === 'evenness') this.#copiedMs.set(keyOf(move), nowMs)
       this.#noteShedding(move, nowMs)
       this.#others.noteOwn(keyOf(move), nowMs)
@@ -240,15 +311,15 @@ export class Policy {
 
   /** Plans the first aim that needs a move. */
   #plan(view: View, { mayBalance }: { readonly mayBalance: boolean }): void {
-    const { nowMs, snapshot, failed } = view
-    const healing = failed.length === 0 ? { moves: [], obstacle: null } : aims.heal(view.state, failed)
-    this.#verdict = verdictOf(healing.obstacle, EVEN)
+    const { nowMs, snapshot } = view
+    const healing = hasLosses(view) ? heal(view.state, view.isLost) : { moves: [], obstacle: null }
+    this.#verdict = verdictOf(healing.obstacle, PLANNING)
     if (healing.moves.length > 0 || mayBalance) this.#plannedMs = nowMs
     if (this.#adopt('healing', healing.moves) || !mayBalance) return
     const usable = aims.belowCeiling(view.state, snapshot.directories)
     const partitions = usable.partitions.map((one) => ({
       ...one,
-      isMoving: one.isMoving || !isInSync(one),
+      isMoving: one.isMoving || !isFullyInSync(one),
       isPinned: this.#copiedMs.has(keyOf(one)),
     }))
     if (this.#adopt('safety', aims.spread({ ...usable, partitions }))) return
@@ -257,7 +328,11 @@ export class Policy {
     const relief = aims.relieve(usable, settled, aims.diskCeiling(snapshot.directories))
     if (this.#adopt('safety', relief.moves)) return
     const rest = this.#planEvenness(aims.withoutDrained({ ...usable, partitions }), nowMs)
-    this.#verdict = verdictOf(healing.obstacle ?? relief.obstacle, rest)
+    const cordoned = cordonedBrokers(view.state)
+    const note =
+      cordoned.length === 0 ? '' : `. Cordoned or excluded, and therefore given nothing: ${brokersText(cordoned)}`
+    this.#verdict = verdictOf(healing.obstacle ?? relief.obstacle, rest + note)
+    if (this.#queue.length === 0) this.#setbacks.noteNothingNeeded()
   }
 
   /** Returns the status for the case that no move is planned. */
@@ -282,18 +357,23 @@ export class Policy {
   }
 
   #statusOf(
-    { own, state, failed }: View,
+    view: View,
     { verdict, start }: { readonly verdict: Verdict; readonly start: readonly ReasonedMove[] },
   ): BalancerStatus {
-    const sizes = new Map(state.partitions.map((one) => [keyOf(one), one.bytes]))
+    const sizes = new Map(view.state.partitions.map((one) => [keyOf(one), one.bytes]))
+    const own = view.own.filter((move) => !start.some((one) => keyOf(one) === keyOf(move)))
     const adopted = ({ adding, ...move }: RunningMove): ReasonedMove => {
       return { ...move, bytes: (sizes.get(keyOf(move)) ?? 0) * adding.length, reason: 'was started by an earlier run' }
     }
-    const running = [...own.map((move) => this.#started.get(keyOf(move)) ?? adopted(move)), ...start]
+    const known = (move: RunningMove): ReasonedMove => {
+      const started = this.#started.get(keyOf(move))
+      return started?.to.join() === move.to.join() ? started : adopted(move)
+    }
+    const running = [...own.map(known), ...start]
     this.#started = new Map(running.map((move) => [keyOf(move), move]))
     const pending = [...running, ...this.#queue]
     const isMoving =
-      pending.length > 0 && (verdict.state === 'idle' || (verdict.state === 'waiting' && failed.length > 0))
+      pending.length > 0 && (verdict.state === 'idle' || (verdict.state === 'waiting' && hasLosses(view)))
     return {
       ...(isMoving ? { state: 'moving', message: `The current move ${pending[0]!.reason}` } : verdict),
       running,
@@ -308,9 +388,31 @@ function verdictOf(obstacle: string | null, otherwise: string): Verdict {
   return obstacle === null ? { state: 'idle', message: otherwise } : { state: 'blocked', message: obstacle }
 }
 
-function usableState({ state, running }: Snapshot, settings: BalancerSettings): ClusterState {
-  const isExcluded = (topic: string): boolean =>
-    settings.excludedTopics.some((name) => (name.endsWith('*') ? topic.startsWith(name.slice(0, -1)) : topic === name))
+function inTime(ms: number): string {
+  return `in ${Math.ceil(ms / 1000)} s`
+}
+
+function hasLosses({ failed, logs }: View): boolean {
+  return failed.length > 0 || logs.lost.size > 0
+}
+
+/** Returns the brokers that count toward an outage. If disks are healed, these include the brokers without one, unless it is only one. */
+function downBrokers({ snapshot, gone, logs }: View): readonly number[] {
+  if (logs.lost.size === 0 && logs.next === null) return gone
+  const diskless = [...Map.groupBy(snapshot.directories, ({ nodeId }) => nodeId)]
+    .filter(([, own]) => own.every(({ error }) => error !== null))
+    .map(([id]) => id)
+  return gone.length + diskless.length > 1 ? [...gone, ...diskless].sort((a, b) => a - b) : gone
+}
+
+function isExcludedTopic(topic: string, { excludedTopics }: BalancerSettings): boolean {
+  return excludedTopics.some((name) => (name.endsWith('*') ? topic.startsWith(name.slice(0, -1)) : topic === name))
+}
+
+function usableState(
+  { state, running }: Snapshot,
+  settings: Pick<BalancerSettings, 'excludedBrokers'> & Pick<View, 'isExcluded'>,
+): ClusterState {
   const sizes = new Map(state.partitions.map((one) => [keyOf(one), one.bytes]))
   const brokers = state.brokers.map((broker) => {
     // Brokers with the same `disk` have one capacity in a plan, so an excluded broker must have none, like a cordoned one.
@@ -324,17 +426,11 @@ function usableState({ state, running }: Snapshot, settings: BalancerSettings): 
     const arrivingBytes = arriving.reduce((sum, move) => sum + (sizes.get(keyOf(move)) ?? 0), 0)
     return { ...broker, freeBytes: Math.max(0, broker.freeBytes - arrivingBytes) }
   })
-  const partitions = state.partitions.map((one) => (isExcluded(one.topic) ? { ...one, isMoving: true } : one))
+  const partitions = state.partitions.map((one) => (settings.isExcluded(one) ? { ...one, isMoving: true } : one))
   return { ...state, brokers, partitions }
 }
 
-/** Whether the move waits for a failed broker, or copies to one that has been cordoned or has reached its disk reserve. */
-function isHopeless({ to, adding }: RunningMove, { snapshot, failed }: View): boolean {
-  const isFull = (id: number): boolean => (snapshot.state.brokers.find((one) => one.id === id)?.freeBytes ?? 1) <= 0
-  return to.some((id) => failed.includes(id)) || adding.some(isFull)
-}
-
-function isInSync({ lagging = [] }: BalancedPartition): boolean {
+function isFullyInSync({ lagging = [] }: BalancedPartition): boolean {
   return lagging.length === 0
 }
 
@@ -342,6 +438,6 @@ function withoutPreferredLeader({ brokers, partitions }: ClusterState): Decision
   const open = new Set(brokers.filter(({ freeBytes }) => freeBytes !== NO_CAPACITY).map(({ id }) => id))
   return partitions
     .filter(({ replicas, leader }) => leader >= 0 && leader !== replicas[0] && open.has(replicas[0]!))
-    .filter((one) => !one.isMoving && isInSync(one))
+    .filter((one) => !one.isMoving && isFullyInSync(one))
     .map(({ topic, partition }) => ({ topic, partition }))
 }

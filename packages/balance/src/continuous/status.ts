@@ -10,6 +10,8 @@ export interface BalancerSettings {
   readonly isEnabled: boolean
   /** How long a broker must be gone before its replicas are recreated on others. */
   readonly brokerFailureMs: number
+  /** The same for a replica that is offline on a running broker, as on a failed disk. Default: it is never recreated. */
+  readonly diskFailureMs?: number
   /** The throttle of each broker, on top of what is produced to the partitions that it copies. */
   readonly bytesPerSecond: number
   /** Names of topics, or prefixes that end in `*`. */
@@ -20,6 +22,8 @@ export interface BalancerSettings {
 
 export interface ReasonedMove extends Move {
   readonly reason: string
+  /** The earlier target, if this changes the target of a move in progress. */
+  readonly replaces?: readonly number[]
 }
 
 export interface BalancerStatus {

@@ -9,6 +9,7 @@ import {
   type BrokerLoad,
   brokersText,
   cordonDrained,
+  cordonedBrokers,
   hasBroker,
   keyOf,
   type Move,
@@ -17,14 +18,17 @@ import {
   retryDuringOutage,
   type Snapshot,
   sampleTraffic,
+  TieredSizes,
   TooFewBrokersError,
   type TrafficByPartition,
+  weakenedBy,
   withTraffic,
 } from '@ottla/balance'
 import type { Client } from '@ottla/client'
 import { UsageError } from '../arguments.ts'
 import { BalanceProgress } from '../balance/progress.ts'
 import { runMoves } from '../balance/run-moves.ts'
+import { warnOfWeakened } from '../balance/weakened.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError } from '../exit-codes.ts'
 import { bytesText, type Cell, countOf, json, table } from '../output.ts'
@@ -75,22 +79,25 @@ async function planAndMove(
   if (throttle !== undefined && !execute) throw new UsageError('--throttle needs --execute')
   await using client = await context.openClient(options.bootstrap)
   const drained = await selectedBrokers(client, { ...selection, signal: context.signal })
-  const snapshot = await readCluster(client, context)
+  const stored = await readCluster(client, context)
+  const sizes = new TieredSizes(client)
+  const snapshot = await sizes.weigh(stored, context)
   // A snapshot of an old cluster omits a stopped broker without replicas, so this is checked only before the first move.
   const unknown = drained.find((id) => !hasBroker(snapshot.state, id))
   if (unknown !== undefined)
     throw new NotFoundError(`Broker ${unknown} does not exist: run "ottla cluster" to list the brokers`)
   // All rounds use one sample, so that they do not chase its noise.
-  const traffic = await sampleTraffic(client, snapshot.state, context)
+  const traffic = await sampleTraffic(client, stored.state, context)
   const work = { snapshot, plan: planOf(snapshot, { drained, traffic }) }
   if (options.json === true && !execute) await print(context, json({ executed: false, ...shownOf(work) }))
   if (options.json !== true) await show(context, work, { execute, drained })
+  warnOfWeakened(context, weakenedBy(snapshot, work.plan.moves))
   if (!execute) return
   for (const id of await cordonDrained(client, snapshot.state, drained))
     context.streams.writeError(
       `Cordoned broker ${id}, so that the balancer does not refill it. To undo: ottla broker alter ${id} --unset cordoned.log.dirs\n`,
     )
-  const moving = { client, drained, traffic, bytesPerSecond: throttle ?? null, json: options.json }
+  const moving = { client, drained, traffic, sizes, bytesPerSecond: throttle ?? null, json: options.json }
   const { rounds, moves, last } = await moveAll(context, work, moving)
   const outcome = { executed: true, ...shownOf(work), rounds, moves, after: last.plan.before }
   if (options.json === true) await print(context, json(outcome))
@@ -118,7 +125,7 @@ function checkEmpty(
 }
 
 async function readAndPlan(context: CommandContext, options: MoveOptions): Promise<Work> {
-  const snapshot = await readCluster(options.client, context)
+  const snapshot = await options.sizes.weigh(await readCluster(options.client, context), context)
   return { snapshot, plan: planOf(snapshot, options) }
 }
 
@@ -126,6 +133,7 @@ interface MoveOptions {
   readonly client: Client
   readonly drained: readonly number[]
   readonly traffic: TrafficByPartition
+  readonly sizes: TieredSizes
   readonly bytesPerSecond: number | null
   readonly json?: boolean | undefined
 }
@@ -162,6 +170,7 @@ async function moveAll(
     await report(
       `The cluster has changed. Starting round ${rounds + 1} of at most ${ROUNDS_MAX}: ${sumText(work.plan.moves)}.\n`,
     )
+    warnOfWeakened(context, weakenedBy(work.snapshot, work.plan.moves))
   }
 }
 
@@ -199,6 +208,12 @@ async function show(
     await print(
       context,
       `Brokers that are not running: ${offline.join(', ')}. Their partitions will not be moved. To move them: ottla cluster drain ${offline.join(' ')} --execute\n`,
+    )
+  const cordoned = cordonedBrokers(snapshot.state).filter((id) => !drained.includes(id))
+  if (cordoned.length > 0)
+    await print(
+      context,
+      `Cordoned brokers, which get no replicas: ${cordoned.join(', ')}. To undo: ottla broker alter ${cordoned[0]} --unset cordoned.log.dirs\n`,
     )
   if (plan.kept > 0)
     await print(

@@ -14,6 +14,7 @@ const THROTTLE_BYTES_PER_SECOND = 50 * 2 ** 20
 export interface ContinuousOptions extends BalanceOptions {
   readonly continuous?: boolean
   readonly brokerFailure?: number
+  readonly diskFailure?: number
   readonly excludeTopics?: readonly string[]
   readonly excludeBrokers?: readonly number[]
 }
@@ -40,7 +41,7 @@ export async function status(context: CommandContext, options: BrokerOptions & {
 /** Runs until it is interrupted. */
 export async function balanceContinuously(context: CommandContext, options: ContinuousOptions): Promise<void> {
   if (options.continuous !== true)
-    throw new UsageError('--broker-failure, --exclude-topics and --exclude-brokers need --continuous')
+    throw new UsageError('--broker-failure, --disk-failure, --exclude-topics and --exclude-brokers need --continuous')
   if (options.execute !== true) throw new UsageError('--continuous needs --execute')
   if (options.json === true) throw new UsageError('--continuous cannot be combined with --json')
   const { signal } = context
@@ -51,6 +52,7 @@ export async function balanceContinuously(context: CommandContext, options: Cont
   const settings = {
     isEnabled: true,
     brokerFailureMs: options.brokerFailure ?? BROKER_FAILURE_MS,
+    ...(options.diskFailure !== undefined && { diskFailureMs: options.diskFailure }),
     bytesPerSecond: options.throttle ?? THROTTLE_BYTES_PER_SECOND,
     excludedTopics: options.excludeTopics ?? [],
     excludedBrokers: options.excludeBrokers ?? [],

@@ -18,7 +18,9 @@ async function fixture() {
   }
   const replicas = async (): Promise<string> => {
     await cluster.time.run(5_000)
-    const { moves } = JSON.parse(await reassign([[1], [1]], '--json')) as { moves: { from: number[] }[] }
+    const text = await reassign([[1], [1]], '--json')
+    // A warning may come first.
+    const { moves } = JSON.parse(text.slice(text.indexOf('{'))) as { moves: { from: number[] }[] }
     return moves.map(({ from }) => from.join()).join(' ')
   }
   await cluster.ottla('topic create t -p 2 -r 1')
@@ -51,6 +53,39 @@ test('a move changes no replication factor, makes no partition under-replicated,
   assert.equal(await cluster.ottla('topic list --under-replicated --match t --json'), '[]\n')
   await cluster.apply('{ name: t, replicationFactor: 1 }')
   await assert.rejects(cluster.apply('{ name: t, replicationFactor: 2 }'), /its replication factor is 1, not 2/)
+})
+
+test('a reassignment and a cancellation that weaken a partition warn first, and go on', async () => {
+  await using cluster = await fixture()
+  assert.doesNotMatch(await cluster.reassign([[1, 2], [1]]), /Warning/)
+  assert.equal(await cluster.replicas(), '1,2 1')
+  const warning = /Warning: this weakens 1 partition\..*\n {2}t-0: 0 instead of 1, if a broker fails\n/
+  assert.match(await cluster.reassign([[1], [1]], ''), warning)
+  assert.match(await cluster.ottla('topic alter t --replication-factor 1 --execute'), warning)
+  await cluster.stop(3)
+  await cluster.reassign([[1, 2, 3], [1]])
+  assert.equal(await cluster.replicas(), '1,2,3 1')
+  assert.match(await cluster.ottla('cluster moves --cancel'), warning)
+  assert.equal(await cluster.replicas(), '1 1')
+})
+
+test('the drain of a whole rack warns first, and a plan names the cordoned brokers', async () => {
+  await using cluster = await threeMachines()
+  for (const [id, rack] of [
+    [4, 'a'],
+    [5, 'a'],
+    [6, 'b'],
+  ] as const)
+    await cluster.start(id, { 'broker.rack': rack })
+  await cluster.ottla('topic create t -p 1 -r 2')
+  const partitions = [{ topic: 't', partition: 0, replicas: [4, 6] }]
+  cluster.files.replaceFile('/plan.json', Buffer.from(JSON.stringify({ version: 1, partitions })))
+  await cluster.ottla('cluster reassign /plan.json --execute --throttle 1MB')
+  assert.doesNotMatch(await cluster.ottla('cluster drain 4'), /Warning/)
+  for (const id of [1, 2, 3]) await cluster.ottla(`broker alter ${id} --set cordoned.log.dirs=*`)
+  const text = await cluster.ottla('cluster drain 6 --execute')
+  for (const line of [/t-0: 0 instead of 1, if a rack fails/, /Cordoned brokers, .*: 1, 2, 3\./, /The move is done/])
+    assert.match(text, line)
 })
 
 for (const [targets, report] of [

@@ -22,6 +22,7 @@ import {
 import { UsageError } from '../arguments.ts'
 import { BalanceProgress } from '../balance/progress.ts'
 import { runMoves } from '../balance/run-moves.ts'
+import { checkRequests } from '../balance/weakened.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { NotFoundError, throwFirst } from '../exit-codes.ts'
 import { countOf, json, table } from '../output.ts'
@@ -64,6 +65,7 @@ export async function executeReassignment(
 ): Promise<void> {
   const { client, execute = false, throttle } = options
   const steps = await checkedSteps(context, client, wanted)
+  await checkRequests(context, client, steps)
   if (!execute) {
     const summary = 'Nothing was changed: add --execute to start this reassignment.'
     return await show(context, steps, { ...options, summary })
@@ -183,7 +185,14 @@ export async function moves(
     if (options.json === true) context.streams.writeError(text)
     else await print(context, text)
   }
-  if (running.length > 0) await cancelAll(client, running, { outage: outageOptionsOf(context), report })
+  if (running.length > 0) {
+    await checkRequests(
+      context,
+      client,
+      running.map((move) => ({ ...move, to: null })),
+    )
+    await cancelAll(client, running, { outage: outageOptionsOf(context), report })
+  }
   if (await removeThrottle(context, client)) await report('Removed the reassignment throttle.\n')
 }
 

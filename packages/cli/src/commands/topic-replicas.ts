@@ -3,6 +3,7 @@ import {
   type BalancedBroker,
   type BalancedPartition,
   type ClusterState,
+  FailureDomains,
   readCluster,
   TooFewBrokersError,
 } from '@ottla/balance'
@@ -40,9 +41,11 @@ export async function alterReplicas(
  * goes to a host and rack that have no replica yet, and among those to the broker with the fewest bytes. Throws TooFewBrokersError.
  */
 export function planReplicaCount(
-  { brokers, partitions }: ClusterState,
+  state: ClusterState,
   { topic, count }: { readonly topic: string; readonly count: number },
 ): PlannedReplicas[] {
+  const { brokers, partitions } = state
+  const domains = new FailureDomains(state)
   const running = new Map(
     brokers.map((broker): [number, Candidate] => {
       return [broker.id, { broker, weight: 0, freeBytes: broker.freeBytes ?? Number.POSITIVE_INFINITY }]
@@ -57,7 +60,7 @@ export function planReplicaCount(
   return partitions
     .filter((partition) => partition.topic === topic)
     .map((partition) => {
-      const replicas = chosen(partition, { running, count })
+      const replicas = chosen(partition, { running, domains, count })
       for (const id of replicas.filter((id) => !partition.replicas.includes(id))) {
         const candidate = running.get(id)!
         candidate.weight += weightOf(partition.bytes)
@@ -76,6 +79,7 @@ interface Candidate {
 
 interface Choice {
   readonly running: ReadonlyMap<number, Candidate>
+  readonly domains: FailureDomains
   readonly count: number
 }
 
@@ -87,7 +91,10 @@ function chosen({ topic, partition, replicas: existing, bytes }: BalancedPartiti
   const { running, count } = choice
   const retained = count < existing.length ? take([], existing, choice) : existing
   const others = Array.from(running.values())
-    .filter(({ broker, freeBytes }) => !existing.includes(broker.id) && freeBytes >= bytes)
+    .filter(
+      ({ broker, freeBytes }) =>
+        !existing.includes(broker.id) && Math.min(freeBytes, broker.replicaBytesMax ?? freeBytes) >= bytes,
+    )
     .sort((a, b) => a.weight - b.weight || a.broker.id - b.broker.id)
     .map(({ broker }) => broker.id)
   const replicas = take(retained, others, choice)
@@ -100,18 +107,12 @@ function chosen({ topic, partition, replicas: existing, bytes }: BalancedPartiti
  * Adds candidates until there are `count` replicas. Each step picks the first candidate that shares the fewest failure domains with the
  * replicas chosen so far.
  */
-function take(before: readonly number[], candidates: readonly number[], { running, count }: Choice): number[] {
+function take(before: readonly number[], candidates: readonly number[], { running, domains, count }: Choice): number[] {
   const taken = [...before]
   const left = new Set(candidates)
-  const sharedBy = (id: number): number => {
-    const broker = running.get(id)?.broker
-    // A replica on a stopped broker is removed first.
-    if (broker === undefined) return Number.POSITIVE_INFINITY
-    const peers = taken.flatMap((other) => running.get(other)?.broker ?? [])
-    const onHost = peers.filter(({ host }) => host !== undefined && host === broker.host).length
-    const inRack = peers.filter(({ rack }) => rack !== null && rack === broker.rack).length
-    return onHost * (taken.length + 1) + inRack
-  }
+  // A replica on a stopped broker is removed first.
+  const sharedBy = (id: number): number =>
+    running.has(id) ? domains.crowding(taken, { from: id, to: id }) : Number.POSITIVE_INFINITY
   while (taken.length < count && left.size > 0) {
     const least = Math.min(...Array.from(left, sharedBy))
     const next = [...left].find((id) => sharedBy(id) === least)!

@@ -161,8 +161,10 @@ function summaryOf({ moves }: MovePlan, { t, format }: Pick<ReturnType<typeof us
 }
 
 function cautionsOf(plan: MovePlan, { planCautions }: Texts): string[] {
-  const counted = (['running', 'hidden', 'leaderless', 'kept', 'sharingHost'] as const).filter((name) => plan[name] > 0)
-  const listed = (['offline', 'unknownCapacity'] as const).filter((name) => plan[name].length > 0)
+  const counted = (['weakened', 'running', 'hidden', 'leaderless', 'kept', 'sharingHost'] as const).filter(
+    (name) => plan[name] > 0,
+  )
+  const listed = (['offline', 'cordoned', 'unknownCapacity'] as const).filter((name) => plan[name].length > 0)
   return [
     ...counted.map((name) => planCautions[name](plan[name])),
     ...listed.map((name) => planCautions[name](plan[name].join(', '))),

@@ -1,7 +1,7 @@
 /** Shows the partition reassignments in progress and their throttle, and ends them. */
 import { h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { MoveInProgress, PartitionMove, RunningMoves } from '../api.ts'
+import type { MoveInProgress, MovesCancellation, PartitionMove, RunningMoves } from '../api.ts'
 import { fetchJson, type HttpError } from './api-client.ts'
 import { remember, remembered } from './browser.ts'
 import { ChangeButton, ChangeDialog } from './change-dialog.ts'
@@ -189,6 +189,7 @@ interface EndingProps {
 
 function CancelDialog({ onClose, onDone }: EndingProps): JSX.Element {
   const { t } = useConsole()
+  const weakened = useData<MovesCancellation>('moves/cancellation', MOVES_EVERY_MS).data?.weakened ?? 0
   const run = async (): Promise<string> => {
     remember('moves', null, 'tab')
     await fetchJson('moves', { method: 'DELETE' }).finally(onDone)
@@ -198,6 +199,7 @@ function CancelDialog({ onClose, onDone }: EndingProps): JSX.Element {
     ChangeDialog,
     { title: t.cancelMoves, action: t.cancelMoves, command: 'ottla cluster moves --cancel', run, onClose },
     h('p', null, t.cancelMovesExplained),
+    weakened > 0 ? h(Caution, {}, t.planCautions.weakened(weakened)) : null,
   )
 }
 

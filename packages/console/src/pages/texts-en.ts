@@ -468,6 +468,9 @@ export const english = {
   planSummary: (moves: number, bytes: string) => `${many(moves, 'move', 'moves')}, ${bytes} to copy`,
   noMovesNeeded: 'No moves are needed',
   planCautions: {
+    weakened: (count: number) =>
+      `This weakens ${partitionsText(count)}: the failure of a broker, a host or a rack will leave fewer in-sync replicas.`,
+    cordoned: (brokers: string) => `Cordoned brokers, which get no replicas: ${brokers}.`,
     running: (count: number) =>
       `Partitions that are already being reassigned: ${count}. Wait for them, or cancel them.`,
     hidden: (count: number) =>

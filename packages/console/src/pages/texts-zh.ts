@@ -501,6 +501,8 @@ export const chinese: Texts = {
   planSummary: (moves, bytes) => `${moves} 项迁移，需复制 ${bytes}`,
   noMovesNeeded: '无需迁移',
   planCautions: {
+    weakened: (count) => `此操作会削弱 ${count} 个分区：broker、主机或机架发生故障后，剩余的同步副本将更少。`,
+    cordoned: (brokers) => `以下 broker 已被封锁，不会接收副本：${brokers}。`,
     running: (count) => `已有 ${count} 个分区正在重新分配。请等待完成，或将其取消。`,
     hidden: (count) => `此计划不包含 ${count} 个分区，因为你无权查看它们所属的主题。`,
     leaderless: (count) => `${count} 个分区没有 leader，将留在被排空的 broker 上。`,

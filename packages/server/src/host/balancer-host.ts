@@ -112,9 +112,11 @@ export class BalancerHost {
 }
 
 function settingsOf(config: BrokerConfig): BalancerSettings {
+  const diskFailureMs = config.int('balancer.disk.failure.ms')
   return {
     isEnabled: config.boolean('balancer.enable'),
     brokerFailureMs: config.int('balancer.broker.failure.ms'),
+    ...(diskFailureMs >= 0 && { diskFailureMs }),
     bytesPerSecond: config.int('balancer.throttle.bytes.per.second'),
     excludedTopics: config.list('balancer.exclude.topics'),
     excludedBrokers: [],

@@ -32,6 +32,7 @@ export const BALANCER_SCENARIO: Scenario = {
   run: (trial) =>
     clusterRun(trial, {
       brokers: 4,
+      racks: [...trial.pick('shared-racks', ['abcd', 'aabb', 'abaa', 'abca'])],
       always: ['strict'],
       loads: ['acks-1', 'compacted', 'bounded', 'classic-group', 'transactions'],
       loadCounts: [0, 0, 1],

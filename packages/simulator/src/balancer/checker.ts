@@ -2,6 +2,7 @@
 import type { BalancerSettings, ReasonedMove, Step } from '@ottla/balance'
 import { dynamicConfig, isReassigned, type PartitionImage } from '@ottla/metadata'
 import type { SimulatedCluster } from '../cluster.ts'
+import { RedundancyChecker } from './redundancy-checker.ts'
 
 /** The error of the checker's own times, which it takes at intervals. */
 const INSPECTION_MS_MAX = 500
@@ -29,6 +30,7 @@ export class BalancerChecker {
   readonly cordoned = new Set<number>()
   readonly #cluster: SimulatedCluster
   readonly #options: CheckerOptions
+  readonly #redundancy: RedundancyChecker
   readonly #factors = new Map<string, number>()
   readonly #goneSinceMs = new Map<number, number>()
   /** When each broker was last gone or fenced. */
@@ -40,11 +42,15 @@ export class BalancerChecker {
   readonly #throttledMs = new Map<string, number>()
   /** The target of each reassignment in progress, and of the last one that has replaced another. */
   readonly #targets = new Map<string, { readonly target: string; readonly sinceMs: number }>()
-  readonly #replacements = new Map<string, { readonly target: string; readonly replacedSinceMs: number }>()
+  readonly #replacements = new Map<
+    string,
+    { readonly target: string; readonly replaced: string; readonly replacedSinceMs: number }
+  >()
 
   constructor(cluster: SimulatedCluster, options: CheckerOptions) {
     this.#cluster = cluster
     this.#options = options
+    this.#redundancy = new RedundancyChecker(cluster, options.noticeMs)
   }
 
   /** Called every few simulated milliseconds. */
@@ -93,11 +99,14 @@ export class BalancerChecker {
 
   #inspectPartition(topic: string, partition: PartitionImage): void {
     const name = `${topic}-${partition.index}`
+    const loss = this.#redundancy.inspect(name, partition)
+    if (loss !== null && this.#options.steadyTopics.includes(topic)) this.#violate(7, loss)
     if (isReassigned(partition)) {
       const target = partition.replicas.filter((id) => partition.removingReplicas?.includes(id) !== true).join()
       const before = this.#targets.get(name)
       if (before?.target === target) return
-      if (before !== undefined) this.#replacements.set(name, { target, replacedSinceMs: before.sinceMs })
+      if (before !== undefined)
+        this.#replacements.set(name, { target, replaced: before.target, replacedSinceMs: before.sinceMs })
       this.#targets.set(name, { target, sinceMs: this.#cluster.time.monotonicMs() })
       return
     }
@@ -124,15 +133,19 @@ export class BalancerChecker {
   }
 
   #checkMove(
-    { topic, partition, from, to, reason }: ReasonedMove,
+    move: ReasonedMove,
     { step: { settings, beganMs }, absences }: { readonly step: Stepped; readonly absences: Absences },
   ): void {
+    const { topic, partition, from, to, reason, replaces } = move
     const name = `${topic}-${partition}`
+    const weakening = this.#redundancy.check(move, beganMs)
+    if (weakening !== null) this.#violate(7, weakening)
     const nowMs = this.#cluster.time.monotonicMs()
-    const adding = to.filter((id) => !from.includes(id))
+    const adding = to.filter((id) => !from.includes(id) && replaces?.includes(id) !== true)
     const isEarly = (id: number) => nowMs - (absences.get(id) ?? nowMs) < settings.brokerFailureMs - INSPECTION_MS_MAX
-    const early = from.find((id) => !to.includes(id) && isEarly(id))
-    if (reason.startsWith('replaces') && early !== undefined) this.#violate(2, `broker ${early} was replaced too early`)
+    const early = (replaces ?? from).find((id) => !to.includes(id) && isEarly(id))
+    if (reason.startsWith('replaces') && !reason.includes('disk') && early !== undefined)
+      this.#violate(2, `broker ${early} was replaced too early`)
     if (adding.length > 0 && (this.#throttledMs.get(topic) ?? -1) < beganMs)
       this.#violate(2, `${name} moves without a throttle`)
     if (settings.excludedTopics.includes(topic)) this.#violate(3, `${name} is excluded, but has moved`)
@@ -140,7 +153,8 @@ export class BalancerChecker {
       this.#violate(3, `${name} has moved to a cordoned broker`)
     const replacement = this.#replacements.get(name)
     this.#replacements.delete(name)
-    if (replacement?.target === to.join() && replacement.replacedSinceMs < beganMs - this.#options.noticeMs)
+    const isOwn = replaces !== undefined && replacement?.replaced === replaces.join()
+    if (!isOwn && replacement?.target === to.join() && replacement.replacedSinceMs < beganMs - this.#options.noticeMs)
       this.#violate(3, `the move of ${name} has replaced a reassignment`)
     const full = adding.find((id) => (this.#fullSinceMs.get(id) ?? Infinity) < beganMs)
     if (full !== undefined) this.#violate(5, `${name} has moved to the full disk of broker ${full}`)

@@ -20,7 +20,11 @@ interface Layout {
   readonly brokers: number
   /** The topic's replicas are on the first brokers only. The others are stopped. Default: all. */
   readonly used?: number
+  /** A letter for the rack of each broker. Default: no racks. */
+  readonly racks?: string
   readonly partitions: number
+  /** The replication factor. Default: 3. */
+  readonly factor?: number
   /** The number of records in each partition. Default: 2. */
   readonly records?: number
   readonly settings?: Partial<BalancerSettings>
@@ -37,15 +41,24 @@ export class BalancerFixture implements AsyncDisposable {
     seed,
     brokers,
     used = brokers,
+    racks = '',
     partitions,
+    factor = 3,
     records = 2,
     settings,
   }: Layout): Promise<BalancerFixture> {
     // A follower gets one batch with each fetch, so that a throttle slows a move down.
-    const cluster = await SimulatedCluster.start({ seed, brokers, settings: { 'replica.fetch.max.bytes': '1024' } })
+    const cluster = await SimulatedCluster.start({
+      seed,
+      brokers,
+      brokerSettings: Array.from(racks, (rack) => ({ 'broker.rack': rack })),
+      settings: { 'replica.fetch.max.bytes': '1024' },
+    })
     for (const id of cluster.ids.slice(used)) await cluster.stopBroker(id)
     const client = await cluster.client({ isSteady: true })
-    const assignments = Array.from({ length: partitions }, (_, i) => [0, 1, 2].map((step) => ((i + step) % used) + 1))
+    const assignments = Array.from({ length: partitions }, (_, i) =>
+      Array.from({ length: factor }, (_, step) => ((i + step) % used) + 1),
+    )
     await cluster.time.until(createTopics(client, [{ name: TOPIC, assignments }]))
     const producer = new Producer(client)
     for (let i = 0; i < records; i++) {

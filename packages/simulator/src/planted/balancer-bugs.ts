@@ -4,6 +4,8 @@ import type { PlantedBug } from './plant.ts'
 const POLICY = 'balance/src/continuous/policy.ts'
 const BALANCER = 'balance/src/continuous/balancer.ts'
 const REPORTS = 'packages/simulator/src/balancer/reports.test.ts'
+const RULE = 'balance/src/redundancy.ts'
+const REDUNDANCY = 'packages/simulator/src/balancer/redundancy.test.ts'
 const SCENARIO = 'balancer'
 const MODEL = 'packages/balance/src/continuous/policy.test.ts'
 
@@ -51,7 +53,7 @@ export const BALANCER_BUGS: readonly PlantedBug[] = [
     name: 'balancer-ignores-exclusion',
     focus: SCENARIO,
     what: 'An excluded topic is moved',
-    edits: [{ file: POLICY, from: '(isExcluded(one.topic) ?', to: '(false ?' }],
+    edits: [{ file: POLICY, from: 'isExcludedTopic(one.topic, settings) ||', to: '' }],
   },
   {
     name: 'balancer-fills-excluded-broker',
@@ -65,7 +67,7 @@ export const BALANCER_BUGS: readonly PlantedBug[] = [
     what: "An operator's reassignment is replaced",
     edits: [
       { file: 'balance/src/snapshot.ts', from: 'isMoving: move !== undefined', to: 'isMoving: false' },
-      { file: BALANCER, from: '!taken.has(keyOf(move))', to: 'true' },
+      { file: BALANCER, from: 'targets.get(keyOf(move)) === move.replaces?.join()', to: 'true' },
     ],
   },
   {
@@ -85,7 +87,11 @@ export const BALANCER_BUGS: readonly PlantedBug[] = [
     focus: REPORTS,
     what: 'Replicas are copied to a full disk',
     edits: [
-      { file: 'balance/src/snapshot.ts', from: 'const freeBytes = rooms.get(id)', to: 'const freeBytes = undefined' },
+      {
+        file: 'balance/src/snapshot.ts',
+        from: 'const freeBytes = rooms.get(broker.id)',
+        to: 'const freeBytes = undefined',
+      },
     ],
   },
   {
@@ -93,5 +99,31 @@ export const BALANCER_BUGS: readonly PlantedBug[] = [
     focus: REPORTS,
     what: 'The status omits a failed broker that cannot be replaced',
     edits: [{ file: POLICY, from: 'healing.obstacle ?? relief.obstacle', to: 'relief.obstacle' }],
+  },
+  {
+    name: 'balancer-counts-racks',
+    focus: REDUNDANCY,
+    what: 'A partition counts as safe if it is in as many racks as before, so two and two replicas become three and one',
+    edits: [
+      {
+        file: RULE,
+        from: 'return fewest',
+        to: 'return new Set(replicas.map((id) => this.#domains[loss].get(id) ?? id)).size',
+      },
+      { file: RULE, from: 'crowding++', to: 'crowding |= 1' },
+    ],
+  },
+  {
+    name: 'balancer-cancels-copy',
+    focus: REDUNDANCY,
+    what: 'A move that waits for a failed broker is cancelled, although its new replica is in sync',
+    edits: [
+      {
+        file: 'balance/src/continuous/reconsider.ts',
+        from: 'move.adding.some((id) => isLost',
+        to: 'move.to.some((id) => isLost',
+      },
+      { file: RULE, from: 'domains.weakening(inSync, kept) ?? atEnd', to: 'atEnd' },
+    ],
   },
 ]

@@ -51,6 +51,16 @@ async function fixture() {
   })
 }
 
+test('a plan names the cordoned brokers, and the cancellation of an unfinished copy weakens nothing', async () => {
+  await using it = await fixture()
+  await it.set(BROKERS[1]!, ['cordoned.log.dirs'], '*')
+  assert.deepEqual((await it.console.get<MovePlan>('/moves/plan')).cordoned, [2])
+  const { moves, weakened, cordoned } = await it.drain()
+  assert.deepEqual([weakened, cordoned], [0, []])
+  await it.start({ moves, bytesPerSecond: 1 })
+  assert.deepEqual(await it.console.get('/moves/cancellation'), { weakened: 0 })
+})
+
 test('a throttled drain shows its progress in any console, and removes its throttle at the end', async () => {
   await using it = await fixture()
   const { moves, before, after } = await it.drain()

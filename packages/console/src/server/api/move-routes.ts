@@ -1,8 +1,19 @@
 /** The routes that plan a balance or a drain, start its moves, follow them, and end them. */
-import { hasBroker, planBalance, readCluster, sampleTraffic, TooFewBrokersError, withTraffic } from '@ottla/balance'
+import {
+  cordonedBrokers,
+  hasBroker,
+  planBalance,
+  readAssignments,
+  readCluster,
+  sampleTraffic,
+  TieredSizes,
+  TooFewBrokersError,
+  weakenedBy,
+  withTraffic,
+} from '@ottla/balance'
 import { CLUSTER } from '@ottla/insight/access'
 import { HttpError } from '@ottla/service'
-import type { MovePlan, PartitionMove } from '../../api.ts'
+import type { MovePlan, MovesCancellation, PartitionMove } from '../../api.ts'
 import { cancelAll, describeMoves, finishMoves, startMoves } from '../replica-moves.ts'
 import { requirePermissions } from '../required-permissions.ts'
 import { type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
@@ -27,6 +38,21 @@ export const MOVE_ROUTES: readonly Route[] = [
     gives: 'MovePlan',
     handle: async ({ query }, context) =>
       await plan(context, [...new Set(query.getAll('drain').map((id) => wholeOf(id, 'The broker')))]),
+  },
+  {
+    method: 'GET',
+    path: '/moves/cancellation',
+    summary: 'Count the partitions that a cancellation of all reassignments would weaken. Changes nothing',
+    gives: 'MovesCancellation',
+    handle: async (_, { client, signal }): Promise<MovesCancellation> => {
+      const cluster = await readAssignments(client, { signal })
+      return {
+        weakened: weakenedBy(
+          cluster,
+          cluster.running.map((move) => ({ ...move, to: null })),
+        ).length,
+      }
+    },
   },
   {
     method: 'POST',
@@ -61,10 +87,11 @@ export const MOVE_ROUTES: readonly Route[] = [
 ]
 
 async function plan({ client, signal }: ApiContext, drain: readonly number[]): Promise<MovePlan> {
-  const { state, running, hidden = 0 } = await readCluster(client, { signal })
+  const stored = await readCluster(client, { signal })
+  const { state, running, hidden = 0 } = await new TieredSizes(client).weigh(stored, { signal })
   const unknown = drain.find((id) => !hasBroker(state, id))
   if (unknown !== undefined) throw new HttpError(404, `Broker ${unknown} does not exist`)
-  const measured = withTraffic(state, await sampleTraffic(client, state, { signal }))
+  const measured = withTraffic(state, await sampleTraffic(client, stored.state, { signal }))
   try {
     const { moves, before, after, kept, leaderless, sharingHost } = planBalance(measured, { drain })
     const isRunning = (id: number): boolean => state.brokers.some((broker) => broker.id === id)
@@ -75,6 +102,8 @@ async function plan({ client, signal }: ApiContext, drain: readonly number[]): P
       kept,
       sharingHost,
       hidden,
+      weakened: weakenedBy(stored, moves).length,
+      cordoned: cordonedBrokers(state).filter((id) => !drain.includes(id)),
       leaderless: leaderless.length,
       running: running.length,
       offline: after.map(({ broker }) => broker).filter((id) => !drain.includes(id) && !isRunning(id)),

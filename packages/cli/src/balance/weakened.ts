@@ -1,0 +1,34 @@
+/** Warns of the partitions that a command is about to weaken. The operator has asked for it, so the command goes on. */
+import { keyOf, type Request, readAssignments, type Weakened, weakenedBy } from '@ottla/balance'
+import { errorMessageOf } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import type { CommandContext } from '../context.ts'
+import { countOf } from '../output.ts'
+
+const NAMED_MAX = 10
+
+export function warnOfWeakened({ streams }: Pick<CommandContext, 'streams'>, weakened: readonly Weakened[]): void {
+  if (weakened.length === 0) return
+  const lines = weakened.slice(0, NAMED_MAX).map(({ loss, before, after, ...partition }) => {
+    return `  ${keyOf(partition)}: ${after} instead of ${before}, if a ${loss} fails\n`
+  })
+  const rest = weakened.length > NAMED_MAX ? `  and ${weakened.length - NAMED_MAX} more\n` : ''
+  const subject = countOf(weakened.length, 'partition')
+  streams.writeError(
+    `Warning: this weakens ${subject}. A failure will leave fewer in-sync replicas:\n${lines.join('')}${rest}`,
+  )
+}
+
+/** For a command that has not read the cluster. */
+export async function checkRequests(
+  context: CommandContext,
+  client: Client,
+  requests: readonly Request[],
+): Promise<void> {
+  try {
+    warnOfWeakened(context, weakenedBy(await readAssignments(client, context), requests))
+  } catch (error) {
+    context.signal.throwIfAborted()
+    context.streams.writeError(`Cannot check whether this weakens a partition: ${errorMessageOf(error)}\n`)
+  }
+}
