@@ -15,6 +15,23 @@ test('reports the value of an evicted entry, but not of a replaced or deleted on
   assert.deepEqual(evicted, [2])
 })
 
+test('keeps its order of eviction while entries are replaced, deleted and cleared', () => {
+  const map = new BoundedMap<number, number>(8)
+  let expected: number[] = []
+  for (let step = 1, state = 1; step <= 2000; step++) {
+    state = (state * 48_271) % 2_147_483_647
+    const key = state % 13
+    expected = step % 300 === 0 ? [] : expected.filter((one) => one !== key)
+    if (step % 300 === 0) map.clear()
+    if (step % 7 === 0) map.delete(key)
+    else {
+      map.set(key, step)
+      expected = [...expected, key].slice(-8)
+    }
+    assert.deepEqual([...map.keys()], expected)
+  }
+})
+
 test('evicts in bulk down to the given size, oldest first', () => {
   const entries = new Set([4, 3, 2, 1])
   evictOldest(entries, 4)

@@ -4,6 +4,12 @@
 export class BoundedMap<Key, Value> extends Map<Key, Value> {
   readonly #sizeMax: number
   readonly #onEvicted: ((value: Value) => void) | undefined
+  /**
+   * Continues after the last evicted key, because a new iterator would first skip all deleted entries. It also keeps the hash tables that
+   * the map has outgrown, so it is dropped when evictions stop.
+   */
+  #unevicted: MapIterator<Key> | null = null
+  #setsSinceEviction = 0
 
   constructor(sizeMax: number, onEvicted?: (value: Value) => void) {
     super()
@@ -14,8 +20,11 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
   override set(key: Key, value: Value): this {
     this.delete(key)
     super.set(key, value)
+    if (++this.#setsSinceEviction > this.#sizeMax) this.#unevicted = null
     if (this.size <= this.#sizeMax) return this
-    const oldest = this.keys().next().value!
+    this.#setsSinceEviction = 0
+    this.#unevicted ??= this.keys()
+    const oldest = this.#unevicted.next().value!
     this.#onEvicted?.(this.get(oldest)!)
     this.delete(oldest)
     return this
