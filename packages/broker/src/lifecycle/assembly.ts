@@ -72,7 +72,7 @@ import { BrokerLinks } from './lazy-links.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 import type { ListenerChanges, ListenerChangesOptions } from './listener-changes.ts'
 import { BrokerListeners } from './listeners.ts'
-import { guardedProducersMax, idleProducerLimits, memoryPools } from './memory-pools.ts'
+import { guardedProducersMax, idleProducerLimits, memoryPools, rejectedBatchesMax } from './memory-pools.ts'
 import type { BrokerStorage } from './open-storage.ts'
 
 /** The fraction of the process's file descriptors that idle segments may keep, unless connections or other files need them. */
@@ -381,6 +381,7 @@ function makeLogs(
       openSegments,
       producerBudget,
       guardedProducersMax: guardedProducersMax(ports.memoryBytesMax()),
+      rejectedBatchesMax: rejectedBatchesMax(ports.memoryBytesMax()),
       jobs: new SlicedJobs({ clock, timers }),
       writeTurns: new WriteTurns({ clock, timers }),
       decoder,

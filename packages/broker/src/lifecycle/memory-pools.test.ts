@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { brokerConfig } from '../testing/broker-fixture.ts'
-import { guardedProducersMax, idleProducerLimits, memoryPools } from './memory-pools.ts'
+import { guardedProducersMax, idleProducerLimits, memoryPools, rejectedBatchesMax } from './memory-pools.ts'
 
 const MEBIBYTE = 1_048_576
 
@@ -39,4 +39,9 @@ test('the limit of idle producers grows with the memory limit, and a configured 
 test('the limit of transaction guards grows with the memory limit, up to what the heap can hold', () => {
   const limits = [256, 1024, 65_536].map((mebibytes) => guardedProducersMax(mebibytes * MEBIBYTE))
   assert.deepEqual(limits, [100_000, 400_000, 2_000_000])
+})
+
+test('the limit of rejected batches grows with the memory limit, up to what the heap can hold', () => {
+  const limits = [256, 1024, 65_536].map((mebibytes) => rejectedBatchesMax(mebibytes * MEBIBYTE))
+  assert.deepEqual(limits, [62_500, 250_000, 1_000_000])
 })

@@ -26,6 +26,10 @@ const LOG_IDLE_PRODUCERS_MAX = 250_000
 const GUARDS_PER_GIBIBYTE = 400_000
 /** Guards are on V8's heap, which does not grow with the memory. */
 const GUARDS_MAX = 2_000_000
+/** At about 200 bytes each, they take less than a sixteenth of the memory. */
+const REJECTED_BATCHES_PER_GIBIBYTE = 250_000
+/** They are on V8's heap too. */
+const REJECTED_BATCHES_MAX = 1_000_000
 const DEDUPE_BUFFER = 'log.cleaner.dedupe.buffer.size'
 
 export interface MemoryPools {
@@ -75,4 +79,9 @@ export function idleProducerLimits(config: BrokerConfig, processBytesMax: number
 /** The limit on the producers with a verification guard (partition/leader/transaction-guards.ts). */
 export function guardedProducersMax(processBytesMax: number): number {
   return Math.min(GUARDS_MAX, Math.floor((processBytesMax / GIBIBYTE) * GUARDS_PER_GIBIBYTE))
+}
+
+/** The limit on the rejected batches that await their retry (partition/leader/rejected-batches.ts). */
+export function rejectedBatchesMax(processBytesMax: number): number {
+  return Math.min(REJECTED_BATCHES_MAX, Math.floor((processBytesMax / GIBIBYTE) * REJECTED_BATCHES_PER_GIBIBYTE))
 }

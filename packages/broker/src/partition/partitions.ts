@@ -44,6 +44,8 @@ export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
   readonly cluster: ClusterPorts
   /** The limit of the `GuardTable`. */
   readonly guardedProducersMax?: number
+  /** The limit of the `RejectedBatches`. */
+  readonly rejectedBatchesMax?: number
   /** Called when every log directory has failed with a permanent error, or the metadata directory was emptied. */
   readonly onFailure: (error: unknown) => void
   /** Called when a partition's log has been opened, in the same event loop iteration in which `find` starts to return the partition. */
@@ -160,7 +162,10 @@ export class Partitions implements AsyncDisposable {
       failedLogs: () => failedLogs(this.#opener.offlineKeys(), this),
       isLost: (topicId, index) => this.isLost(topicId, index),
     })
-    this.rejectedBatches = new RejectedBatches(options.clock)
+    this.rejectedBatches = new RejectedBatches(options.clock, {
+      entriesMax: options.rejectedBatchesMax,
+      producerExpirationMs: () => this.#config!.producerIdExpirationMs,
+    })
     this.#ports = {
       ...this.#replication.ports,
       brokerId: options.brokerId,

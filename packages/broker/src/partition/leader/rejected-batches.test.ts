@@ -14,11 +14,12 @@ interface Batch {
   readonly index?: number
 }
 
-/** A rejection, the arrival of a batch with its outcome, the deletion of a topic, or the milliseconds that pass. */
+/** A rejection, a batch with its outcome, a topic's deletion, a new `producer.id.expiration.ms`, or the milliseconds that pass. */
 type Step =
   | (Batch & { readonly error: ErrorName })
   | (Batch & { readonly outcome: ErrorName })
   | { readonly deleted: string }
+  | { readonly expirationMs: number }
   | number
 
 const rejected = (sequence: number, rest = {}): Step => ({ sequence, error: 'KAFKA_STORAGE_ERROR', ...rest })
@@ -63,6 +64,17 @@ const CASES: [rule: string, ...Step[]][] = [
   ['a rejected retry restarts the five minutes', rejected(0), 1000, rejected(0), 299_999, blocked(1)],
   ['a rejected successor does not restart them', rejected(0), 1000, rejected(1), 299_000, passes(2)],
   ['an expired rejection gives way to a later batch', rejected(0), 300_000, rejected(4), blocked(5), passes(4)],
+  [
+    'a rejection blocks nothing once its retry can have expired from the log',
+    { expirationMs: 60_000 },
+    rejected(0),
+    59_999,
+    blocked(5),
+    1,
+    passes(5),
+  ],
+  ['such a rejection gives way to a later one', { expirationMs: 60_000 }, rejected(0), 60_000, rejected(5), blocked(6)],
+  ['an empty log still recognizes a retry then', { expirationMs: 1 }, retried(7, EMPTY), 100, passes(7, EMPTY)],
   ['a corrupt batch is retried', rejected(0, { error: 'CORRUPT_MESSAGE' }), blocked(1)],
   ['a large batch may be split and retried', rejected(0, { error: 'MESSAGE_TOO_LARGE', count: 2 }), blocked(2)],
   ['a large record is not retried', rejected(0, { error: 'MESSAGE_TOO_LARGE' }), passes(1)],
@@ -95,10 +107,12 @@ const CASES: [rule: string, ...Step[]][] = [
 for (const [rule, ...steps] of CASES) {
   test(rule, () => {
     let nowMs = 700_000
-    const batches = new RejectedBatches({ monotonicMs: () => nowMs })
+    let expirationMs = 86_400_000
+    const batches = new RejectedBatches({ monotonicMs: () => nowMs }, { producerExpirationMs: () => expirationMs })
     const producers = { remembersBatchesOf: (id: number) => id === KNOWN.producerId }
     const actual = steps.map((step) => {
       if (typeof step === 'number') nowMs += step
+      else if ('expirationMs' in step) expirationMs = step.expirationMs
       else if ('deleted' in step) batches.forgetTopics(new Set([step.deleted]))
       else {
         const { sequence: baseSequence, producerId = 5, epoch: producerEpoch = 2, topic = 't', index = 0 } = step
@@ -127,4 +141,14 @@ test('neither fragments nor impossible topic names are remembered, and expired r
   const used = [reject(buffer.subarray(0, 60), 't'), reject(buffer, 't'.repeat(250)), reject(buffer, 't'.repeat(249))]
   nowMs = 300_000
   assert.deepEqual([...used, batches.limit.used], [0, 0, 1, 0])
+})
+
+test('occasional rejections do not fill the limit', () => {
+  let nowMs = 0
+  const batches = new RejectedBatches({ monotonicMs: () => nowMs }, { entriesMax: 20 })
+  for (let producerId = 0; producerId < 30; producerId++) {
+    nowMs += 60_000
+    batches.add({ topic: 't', index: 0, producerId, epoch: 0, sequence: 0, recordCount: 1 }, 'NOT_LEADER_OR_FOLLOWER')
+  }
+  assert.deepEqual(batches.limit, { name: 'rejected_batches', used: 5, max: 20 })
 })

@@ -26,11 +26,10 @@ import {
 } from '@ottla/protocol/records'
 import { type BatchRejection, rejectBatch } from './batch-validation.ts'
 
-/**
- * The maximum number of pairs of a producer and a partition, at about 200 bytes each. The oldest is evicted first. An entry matters only
- * while the batch's successors are in flight, so evictions during a large failover do no harm.
- */
-const ENTRIES_MAX = 100_000
+/** The limit on the entries, unless the broker derives one from its memory. */
+const ENTRIES_DEFAULT = 100_000
+/** One call removes at most this many expired entries, which takes about a millisecond. */
+const REMOVALS_MAX = 5_000
 /** How long a rejection is retained. By then no successor is in flight, and even a producer that never changes its epoch may continue. */
 const RETENTION_MS_MAX = 300_000
 /** No topic has a longer name. */
@@ -52,6 +51,13 @@ export interface SentBatch {
 
 interface Rejection extends Pick<SentBatch, 'topic' | 'epoch' | 'sequence'> {
   readonly rejectedMs: number
+}
+
+export interface RejectedBatchesOptions {
+  /** The maximum number of pairs of a producer and a partition. The oldest is evicted first. */
+  readonly entriesMax?: number | undefined
+  /** `producer.id.expiration.ms`. Default: producers do not expire. */
+  readonly producerExpirationMs?: () => number
 }
 
 /** The part of `Partition` to which a batch is about to be appended. */
@@ -79,18 +85,27 @@ export function sentBatchOf(
 }
 
 export class RejectedBatches {
-  /** The earliest rejected batch of each producer in each partition. */
-  readonly #earliest = new BoundedMap<string, Rejection>(ENTRIES_MAX)
+  /** The earliest rejected batch of each producer in each partition, in the order of `rejectedMs`. */
+  readonly #earliest: Map<string, Rejection>
+  readonly #entriesMax: number
+  readonly #producerExpirationMs: () => number
   readonly #clock: Pick<Clock, 'monotonicMs'>
-  #lastRejectedMs = 0
+  /** No entry was rejected before this time. */
+  #oldestMs = 0
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(
+    clock: Pick<Clock, 'monotonicMs'>,
+    { entriesMax = ENTRIES_DEFAULT, producerExpirationMs = () => Infinity }: RejectedBatchesOptions = {},
+  ) {
+    this.#earliest = new BoundedMap(entriesMax)
+    this.#entriesMax = entriesMax
+    this.#producerExpirationMs = producerExpirationMs
     this.#clock = clock
   }
 
   get limit(): LimitUse {
-    this.#clearIfAllExpired()
-    return { name: 'rejected_batches', used: this.#earliest.size, max: ENTRIES_MAX }
+    this.#removeExpired()
+    return { name: 'rejected_batches', used: this.#earliest.size, max: this.#entriesMax }
   }
 
   /** Must be called for every batch that fails, before any later batch of its connection is appended. */
@@ -98,16 +113,16 @@ export class RejectedBatches {
     if (batch === null || !isRetried(batch, error) || batch.topic.length > TOPIC_LENGTH_MAX) return
     const { topic, epoch, sequence } = batch
     const key = keyOf(topic, batch)
+    this.#removeExpired()
     const known = this.#find(key)
-    if (known !== undefined && (known.epoch > epoch || isSuccessor(batch, known))) return
-    this.#lastRejectedMs = this.#clock.monotonicMs()
-    this.#earliest.set(key, { topic, epoch, sequence, rejectedMs: this.#lastRejectedMs })
+    if (known !== undefined && (known.epoch > epoch || this.#blocks(known, batch))) return
+    this.#earliest.set(key, { topic, epoch, sequence, rejectedMs: this.#clock.monotonicMs() })
   }
 
   /** Decides on a batch that the log's sequence check has passed. Returns null if it may be appended, and forgets the rejection then. */
   admit(batch: Buffer, at: number, partition: OrderedPartition): BatchRejection | null {
     const { topicId, topicName, index, log } = partition
-    this.#clearIfAllExpired()
+    this.#removeExpired()
     if (this.#earliest.size === 0 && log.logEndOffset > 0) return null
     const sent = sentBatchOf({ buffer: batch, at }, { topic: topicId, index })
     if (sent === null) return null
@@ -115,7 +130,7 @@ export class RejectedBatches {
     // If the log has batches of the producer, its own sequence check has established the order.
     if (!log.producers.remembersBatchesOf(sent.producerId)) {
       const rejections = keys.flatMap((key) => this.#find(key) ?? []).filter(({ epoch }) => epoch === sent.epoch)
-      if (rejections.some((one) => isSuccessor(sent, one))) return rejectBatch('OUT_OF_ORDER_SEQUENCE_NUMBER')
+      if (rejections.some((one) => this.#blocks(one, sent))) return rejectBatch('OUT_OF_ORDER_SEQUENCE_NUMBER')
       if (log.logEndOffset === 0 && sent.sequence > 0 && rejections.length === 0)
         return rejectBatch('NOT_ENOUGH_REPLICAS', NO_PREDECESSOR)
     }
@@ -137,9 +152,23 @@ export class RejectedBatches {
     return known === undefined || this.#isExpired(known.rejectedMs) ? undefined : known
   }
 
+  /**
+   * Whether the batch must wait for the retry of the rejected one. Once a producer's state can have expired, another broker may have stored
+   * that retry although the log does not know the producer. The batch would then be the producer's oldest, whose rejection is fatal.
+   */
+  #blocks(rejection: Rejection, { epoch, sequence }: SentBatch): boolean {
+    if (epoch !== rejection.epoch || sequence <= rejection.sequence) return false
+    return this.#clock.monotonicMs() - rejection.rejectedMs < this.#producerExpirationMs()
+  }
+
   /** The entries of producers that have found another leader are never looked up again. */
-  #clearIfAllExpired(): void {
-    if (this.#earliest.size > 0 && this.#isExpired(this.#lastRejectedMs)) this.#earliest.clear()
+  #removeExpired(): void {
+    if (this.#earliest.size === 0 || !this.#isExpired(this.#oldestMs)) return
+    for (const [key, { rejectedMs }] of this.#earliest.entries().take(REMOVALS_MAX)) {
+      this.#oldestMs = rejectedMs
+      if (!this.#isExpired(rejectedMs)) return
+      this.#earliest.delete(key)
+    }
   }
 
   #isExpired(rejectedMs: number): boolean {
@@ -150,10 +179,6 @@ export class RejectedBatches {
 /** Java's producer splits a batch that is too large, and sends the parts with the same sequence numbers. */
 function isRetried({ recordCount }: SentBatch, error: ErrorName): boolean {
   return isRetriable(error) || (error === 'MESSAGE_TOO_LARGE' && recordCount > 1)
-}
-
-function isSuccessor({ epoch, sequence }: SentBatch, rejection: Rejection): boolean {
-  return epoch === rejection.epoch && sequence > rejection.sequence
 }
 
 function keyOf(topic: string, { index, producerId }: SentBatch): string {
