@@ -73,6 +73,6 @@ test('no batch overtakes one that another broker has rejected', async (t) => {
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
   assert.equal(await produceError(client, batchOf()), 'NONE')
-  t.todo("A producer's second batch can overtake its first on a new leader")
+  t.todo('The second batch of a producer can overtake its first on a new leader')
   assert.notEqual(await produceError(client, batch(1)), 'NONE')
 })
