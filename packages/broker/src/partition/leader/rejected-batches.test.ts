@@ -9,6 +9,7 @@ interface Batch {
   readonly producerId?: number
   readonly epoch?: number
   readonly count?: number
+  readonly transactional?: boolean
   /** The topic's id or name. The id of `t` is `T`, that of `u` is `U`, and so on. The log of `empty` has never had a record. */
   readonly topic?: string
   readonly index?: number
@@ -100,6 +101,8 @@ const CASES: [rule: string, ...Step[]][] = [
   ],
   ['an empty log accepts a first batch at once', passes(0, EMPTY)],
   ['an empty log accepts a later batch only as a retry', retried(7, EMPTY), blocked(8, EMPTY), passes(7, EMPTY)],
+  ['an empty log lets a transaction continue its sequence', passes(7, { ...EMPTY, transactional: true })],
+  ['a transaction waits for its retry too', rejected(7, EMPTY), blocked(8, { ...EMPTY, transactional: true })],
   ['an empty log lets the earlier batch go first', retried(7, EMPTY), passes(0, EMPTY)],
   ['a rejection in another epoch is no retry', rejected(7, { ...EMPTY, epoch: 1 }), retried(7, EMPTY)],
 ]
@@ -116,7 +119,8 @@ for (const [rule, ...steps] of CASES) {
       else if ('deleted' in step) batches.forgetTopics(new Set([step.deleted]))
       else {
         const { sequence: baseSequence, producerId = 5, epoch: producerEpoch = 2, topic = 't', index = 0 } = step
-        const batch = testBatch({ producerId, producerEpoch, baseSequence, count: step.count ?? 1 })
+        const { count = 1, transactional = false } = step
+        const batch = testBatch({ producerId, producerEpoch, baseSequence, count, transactional })
         const buffer = Buffer.concat([Buffer.alloc(3), batch])
         const log = { logEndOffset: topic === 'empty' ? 0 : 10, producers }
         const partition = { topicId: topic.toUpperCase(), topicName: topic, index, log }

@@ -11,17 +11,20 @@
  * A log that has never had a record also distrusts a first sequence number above 0, because another broker may have rejected the earlier
  * batches (KAFKA-15591). Kafka 4.5 returns OUT_OF_ORDER_SEQUENCE_NUMBER there, which is fatal for a librdkafka producer whose topic was
  * recreated. Ottla asks for a retry instead, and accepts it: producers retry in order, so the retried batch has no predecessor left.
+ * A transaction is exempt: librdkafka would abort it, and a producer whose first batch is overtaken on another broker fails to commit.
  */
 import { BoundedMap, type LimitUse } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import { type ErrorName, isRetriable } from '@ottla/protocol'
 import {
   BATCH_OVERHEAD,
+  batchAttributes,
   batchBaseSequence,
   batchMagic,
   batchProducerEpoch,
   batchProducerId,
   batchRecordCount,
+  isTransactional,
   MAGIC_V2,
 } from '@ottla/protocol/records'
 import { type BatchRejection, rejectBatch } from './batch-validation.ts'
@@ -131,7 +134,8 @@ export class RejectedBatches {
     if (!log.producers.remembersBatchesOf(sent.producerId)) {
       const rejections = keys.flatMap((key) => this.#find(key) ?? []).filter(({ epoch }) => epoch === sent.epoch)
       if (rejections.some((one) => this.#blocks(one, sent))) return rejectBatch('OUT_OF_ORDER_SEQUENCE_NUMBER')
-      if (log.logEndOffset === 0 && sent.sequence > 0 && rejections.length === 0)
+      const mayHavePredecessor = log.logEndOffset === 0 && sent.sequence > 0 && rejections.length === 0
+      if (mayHavePredecessor && !isTransactional(batchAttributes(batch, at)))
         return rejectBatch('NOT_ENOUGH_REPLICAS', NO_PREDECESSOR)
     }
     for (const key of keys) if (sent.epoch >= (this.#earliest.get(key)?.epoch ?? Infinity)) this.#earliest.delete(key)
