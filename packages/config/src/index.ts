@@ -79,6 +79,6 @@ export {
   tieringChangeProblem,
   usesFolder,
 } from './tiered-topics.ts'
-export { TopicConfig, topicConfigProblem } from './topic-config.ts'
+export { inheritedValue, TopicConfig, topicConfigProblem } from './topic-config.ts'
 export { type IgnoredKey, reasonIgnored, reasonTopicSettingIgnored } from './unsupported.ts'
 export { canonical, items, VALUE_LENGTH_MAX, violation } from './values.ts'

@@ -1,6 +1,6 @@
 /**
- * The effective settings of a topic: topic overrides take precedence over the broker's settings, which take precedence over the defaults.
- * Also validates topic overrides.
+ * The effective settings of a topic. In order of precedence, they come from its overrides, its own defaults (`TopicImage.defaults`), the
+ * broker's settings, and the built-in defaults. Also validates topic overrides.
  */
 import { assert, nearest } from '@ottla/base'
 import { type BrokerConfig, CONFIG_SOURCE, type ConfigSetting } from './broker-config.ts'
@@ -17,17 +17,24 @@ const UNIT_MS = { minutes: 60_000, hours: 3_600_000 } as const
 export class TopicConfig {
   readonly #broker: BrokerConfig
   readonly #own: ReadonlyMap<string, string>
+  readonly #defaults: ReadonlyMap<string, string> | undefined
 
-  constructor(broker: BrokerConfig, own: ReadonlyMap<string, string>) {
+  constructor(broker: BrokerConfig, own: ReadonlyMap<string, string>, defaults?: ReadonlyMap<string, string>) {
     this.#broker = broker
     this.#own = own
+    this.#defaults = defaults
   }
 
   /** Returns the setting as a string. The result is null only for `internal.segment.bytes`, which has no default. */
   text(name: string): string | null {
     const key = TOPIC_KEYS.get(name)
     assert(key !== undefined, `"${name}" is not a topic setting`)
-    return this.#own.get(name) ?? fromBroker(key, this.#broker) ?? key.defaultValue
+    return this.#own.get(name) ?? this.#topicDefault(name) ?? fromBroker(key, this.#broker) ?? key.defaultValue
+  }
+
+  /** The automatic `min.insync.replicas` only stands in for the broker's setting, so it yields as soon as an operator sets that. */
+  #topicDefault(name: string): string | undefined {
+    return name === 'min.insync.replicas' && this.#broker.isSet(name) ? undefined : this.#defaults?.get(name)
   }
 
   /**
@@ -53,7 +60,9 @@ export class TopicConfig {
   settings(name: string): ConfigSetting[] {
     const own = this.#own.get(name)
     const primary = TOPIC_KEYS.get(name)?.brokerSynonyms[0]
-    const inherited = primary === undefined ? [] : this.#broker.settings(primary.name)
+    const ofBroker = primary === undefined ? [] : this.#broker.settings(primary.name)
+    const value = this.#topicDefault(name)
+    const inherited = value === undefined ? ofBroker : [{ name, value, source: CONFIG_SOURCE.default }]
     return own === undefined ? inherited : [{ name, value: own, source: CONFIG_SOURCE.topic }, ...inherited]
   }
 
@@ -104,6 +113,21 @@ function fromBroker(key: ConfigKey, broker: BrokerConfig): string | null {
   const set = key.brokerSynonyms.find((synonym) => broker.isSet(synonym.name))
   // The defaults of the broker settings are ignored, because they are equivalent to the topic setting's own default.
   return set === undefined ? null : inTopicUnit(broker.text(set.name)!, set)
+}
+
+/**
+ * Returns the value that a topic without an override inherits from a broker of any Kafka cluster, given the settings that the broker
+ * describes. Returns null if the broker sets none, so that the default applies.
+ */
+export function inheritedValue(
+  name: string,
+  described: readonly { readonly name: string; readonly value: string | null; readonly source: string }[],
+): string | null {
+  for (const synonym of TOPIC_KEYS.get(name)?.brokerSynonyms ?? []) {
+    const entry = described.find((one) => one.name === synonym.name && one.source !== 'default')
+    if (entry?.value != null) return inTopicUnit(entry.value, synonym)
+  }
+  return null
 }
 
 function inTopicUnit(text: string, synonym: BrokerSynonym): string {

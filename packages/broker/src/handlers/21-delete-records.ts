@@ -57,7 +57,7 @@ async function deleteOne(
   if (typeof partition === 'string') return partition
   if (topic.internal) return 'INVALID_TOPIC_EXCEPTION'
   if (!partition.isLeader) return 'NOT_LEADER_OR_FOLLOWER'
-  if (!partition.rules.deletable || isProtected(topic.configs)) return 'POLICY_VIOLATION'
+  if (!partition.rules.deletable || isProtected(topic)) return 'POLICY_VIOLATION'
   try {
     await parts.partitions.deleteRecords(partition, requested.offset)
     const { offset, timeoutMs } = requested

@@ -31,10 +31,10 @@ export interface PartitionRules extends LeaderRules {
   readonly throttle: ThrottleRules
 }
 
-type SettingsOf = Pick<TopicImage, 'configs'> & Partial<Pick<TopicImage, 'internal' | 'name' | 'tierId'>>
+type SettingsOf = Pick<TopicImage, 'configs'> & Partial<Pick<TopicImage, 'internal' | 'name' | 'tierId' | 'defaults'>>
 
 export function partitionRules(broker: BrokerConfig, topic: SettingsOf): PartitionRules {
-  const config = new TopicConfig(broker, topic.configs)
+  const config = new TopicConfig(broker, topic.configs, topic.defaults)
   const compression = compressionOf(config.text('compression.type'))
   const compacted = config.compacted && !isTiered(topic, config)
   const isMirror = topic.configs.has('mirror.link')
@@ -126,7 +126,7 @@ export function logSettings(
   topic: SettingsOf,
   segmentJitter: number,
 ): Omit<LogSettings, 'hasChecksums'> {
-  const config = new TopicConfig(broker, topic.configs)
+  const config = new TopicConfig(broker, topic.configs, topic.defaults)
   return {
     segmentBytes: config.segmentBytes,
     segmentMs: config.segmentMs,

@@ -30,7 +30,10 @@
  *                                                                  the broker's replicas whose logs have failed, from level 6;
  *                                                                  attached to its lease
  *   names/<name>               { v, id }                           prevents duplicate topic names
- *   topics/<id>                { v, name, partitions, configs, createdRevision?, tierId? }    partitions: the partition count
+ *   topics/<id>                { v, name, partitions, configs, createdRevision?, tierId?, defaults?, inherited? }
+ *                                                                  partitions: the partition count; inherited: the names in configs
+ *                                                                  that are no overrides, but copies of the topic's defaults, which
+ *                                                                  0.6.0 and earlier do not read
  *   deleted/<id>               { v }                               the tombstone of a deleted topic; only the newest are retained
  *   unclean-election           { v }                               rewritten with each unclean election while a replica is down
  *   partitions/<id>/<first>    { v, partitions: [[replicas, isr, leader, leaderEpoch, partitionEpoch, elr?]] }
@@ -219,6 +222,8 @@ export interface TopicDocument {
   readonly createdRevision?: number | undefined
   /** See `TopicImage`. */
   readonly tierId?: string | undefined
+  /** See `TopicImage`. */
+  readonly defaults?: ReadonlyMap<string, string> | undefined
 }
 
 export function encodeCluster(clusterId: string): string {
@@ -390,16 +395,25 @@ export function encodeMarker(): string {
 }
 
 export function encodeTopic(topic: TopicDocument): string {
-  const { name, partitionCount: partitions, createdRevision, tierId } = topic
-  return encode({ name, partitions, configs: Object.fromEntries(topic.configs), createdRevision, tierId })
+  const { name, partitionCount: partitions, createdRevision, tierId, configs, defaults } = topic
+  const fields = { name, partitions, configs: Object.fromEntries(configs), createdRevision, tierId }
+  if (defaults === undefined) return encode(fields)
+  return encode({
+    ...fields,
+    configs: Object.fromEntries([...defaults, ...configs]),
+    defaults: Object.fromEntries(defaults),
+    inherited: [...defaults.keys()].filter((setting) => !configs.has(setting)),
+  })
 }
 
 export function decodeTopic(key: string, text: string): TopicDocument {
   const fields = decode(key, text)
+  const inherited = arrayOf(fields['inherited'] ?? [])
   return {
     name: stringOf(fields['name']),
     partitionCount: numberOf(fields['partitions']),
-    configs: textMap(fields['configs']),
+    configs: new Map([...textMap(fields['configs'])].filter(([name]) => !inherited.includes(name))),
+    ...(fields['defaults'] !== undefined && { defaults: textMap(fields['defaults']) }),
     ...(fields['createdRevision'] !== undefined && { createdRevision: numberOf(fields['createdRevision']) }),
     ...(fields['tierId'] !== undefined && { tierId: stringOf(fields['tierId']) }),
   }

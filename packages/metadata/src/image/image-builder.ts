@@ -197,13 +197,14 @@ class Draft {
         ? joinPartitions(partitionsDocuments, { id, count })
         : before.partitions
     if (changed === undefined) return { ...before!, partitions }
-    const { name, configs, createdRevision, tierId } = changed.document
+    const { name, configs, createdRevision, tierId, defaults } = changed.document
     const internal = isInternalTopic(name) || isAuditTopic(configs)
     const topic = { id, name, internal, configs, partitions, revision: changed.revision }
     return {
       ...topic,
       ...(createdRevision !== undefined && { createdRevision }),
       ...(tierId !== undefined && { tierId }),
+      ...(defaults !== undefined && { defaults }),
     }
   }
 

@@ -167,6 +167,11 @@ export interface TopicImage {
   readonly internal: boolean
   /** The topic's overrides. See `packages/config/src/topic-config.ts` for the effective values. */
   readonly configs: ReadonlyMap<string, string>
+  /**
+   * The safeguards that the cluster has chosen for this topic. They are kept apart from the overrides, because tools such as Terraform
+   * remove every override that their user did not write, and MirrorMaker copies it.
+   */
+  readonly defaults?: ReadonlyMap<string, string> | undefined
   /** The partitions in index order, without gaps: `partitions[i].index === i`. */
   readonly partitions: readonly PartitionImage[]
   /** The topic document's revision, which each update uses for compare-and-swap. */

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { LocalCluster } from '@ottla/broker/local-cluster'
 import { openClient } from '@ottla/client'
-import { describeConfigs, incrementalAlterConfigs } from '@ottla/client/admin'
+import { deleteTopics, describeConfigs, incrementalAlterConfigs } from '@ottla/client/admin'
 import { createSchemasTopic, protectSchemasTopic, SCHEMAS_TOPIC } from './topic.ts'
 
 test('assigns replicas of the schemas topic to stopped brokers too', async () => {
@@ -31,4 +31,23 @@ test('treats a mirrored schemas topic as read-only, and leaves it unprotected so
     names: ['deletion.protection'],
   })
   assert.equal(described!.entries[0]!.value, 'false')
+})
+
+test('protects the schemas topic without an override that MirrorMaker would copy to Apache Kafka', async () => {
+  const settings = { 'log.write.caching': 'true' }
+  await using cluster = await LocalCluster.start({ storage: 'memory', port: 0, brokers: 1, settings })
+  await using client = await openClient({ bootstrap: cluster.bootstrap })
+  await createSchemasTopic(client, new MemoryLogger())
+  await protectSchemasTopic(client)
+  const resource = { type: 'topic', name: SCHEMAS_TOPIC } as const
+  const [described] = await describeConfigs(client, [resource], { names: ['deletion.protection', 'write.caching'] })
+  assert.deepEqual(
+    described!.entries.map(({ value, source }) => `${value} ${source}`),
+    ['true default', 'false default'],
+  )
+  assert.equal((await deleteTopics(client, [SCHEMAS_TOPIC]))[0]!.error?.error, 'POLICY_VIOLATION')
+  await incrementalAlterConfigs(client, [
+    { resource, changes: [{ name: 'deletion.protection', operation: 'delete', value: null }] },
+  ])
+  assert.equal((await deleteTopics(client, [SCHEMAS_TOPIC]))[0]!.error, null)
 })

@@ -30,7 +30,7 @@ const AFTER_EXISTENCE_CHECK = [
   'POLICY_VIOLATION',
 ]
 const RESOURCE = { type: 'topic', name: SCHEMAS_TOPIC } as const
-/** Topic configs that only Ottla's brokers support. Each is set unless the topic already overrides it. */
+/** Topic configs that only Ottla's brokers support. They become defaults of the topic, because MirrorMaker would copy overrides. */
 const SAFEGUARDS = new Map([
   ['deletion.protection', 'true'],
   ['write.caching', 'false'],
@@ -120,10 +120,17 @@ export async function protectSchemasTopic(client: Client): Promise<void> {
     const problem = `has cleanup.policy=${policy}, so retention could delete schemas. Set cleanup.policy=compact`
     throw new RegistryError('STORE_ERROR', `The topic ${SCHEMAS_TOPIC} ${problem}`)
   }
-  const changes = entries
-    .filter(({ name, source }) => SAFEGUARDS.has(name) && source !== 'topic')
-    .map(({ name }) => ({ name, operation: 'set', value: SAFEGUARDS.get(name)! }) as const)
-  if (changes.length > 0) orThrow((await incrementalAlterConfigs(client, [{ resource: RESOURCE, changes }], ADMIN))[0])
+  const inherited = entries.filter(({ name, source }) => SAFEGUARDS.has(name) && source !== 'topic')
+  if (inherited.every(({ name, value }) => value === SAFEGUARDS.get(name))) return
+  const set = async (prefix: string) => {
+    const changes = inherited.map(
+      ({ name }) => ({ name: prefix + name, operation: 'set', value: SAFEGUARDS.get(name)! }) as const,
+    )
+    return (await incrementalAlterConfigs(client, [{ resource: RESOURCE, changes }], ADMIN))[0]!
+  }
+  const outcome = await set('default.')
+  // A controller of 0.6.0 or earlier has only overrides.
+  orThrow(outcome.error?.error === 'INVALID_CONFIG' ? await set('') : outcome)
 }
 
 /** Rejects if another registry's group has members, which indicates that the other registry is running. */

@@ -136,6 +136,8 @@ export interface CreatedTopic extends Paused {
   readonly replicationFactor: number
   /** The topic-level overrides. */
   readonly configs: ReadonlyMap<string, string>
+  /** See `TopicImage`. */
+  readonly defaults?: ReadonlyMap<string, string>
 }
 
 export interface ReplicaAssignment {

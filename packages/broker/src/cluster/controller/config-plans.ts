@@ -45,6 +45,7 @@ import { checkProtectedRetention } from './deletion-protection.ts'
 import { checkInternalPolicy } from './internal-topics.ts'
 import { attempt, type Plan } from './plan.ts'
 import { checkSettingLevels } from './setting-levels.ts'
+import { alteredDefaults, setsDefault } from './topic-defaults.ts'
 import { checkTopicConfigs } from './topic-plans.ts'
 
 type Values = ReadonlyMap<string, string>
@@ -89,16 +90,18 @@ function alterTopic(
   if (problem !== null) throw new ProtocolError('INVALID_TOPIC_EXCEPTION', problem)
   const topic = image.topicsByName.get(command.name)
   const own: Values = topic?.configs ?? new Map()
-  const effective = new TopicConfig(config, own)
+  const effective = new TopicConfig(config, own, topic?.defaults)
   const keyOf = (name: string) => TOPIC_KEYS.get(name)
-  const configs = changed(command, own, { keyOf, current: (key) => effective.text(key.name) ?? '' })
+  const ofOverrides = { ...command, changes: command.changes.filter((change) => !setsDefault(change)) }
+  const configs = changed(ofOverrides, own, { keyOf, current: (key) => effective.text(key.name) ?? '' })
   checkTopicConfigs(configs, config)
   if (topic === undefined) {
     throw new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION', `The topic '${command.name}' does not exist.`)
   }
-  if (sameValues(configs, own)) return []
+  const defaults = alteredDefaults(topic, { image, config, changes: command.changes, configs })
+  if (sameValues(configs, own) && sameValues(defaults ?? new Map(), topic.defaults ?? new Map())) return []
   checkAuditSettings(image, topic, configs)
-  checkProtectedRetention(own, configs)
+  checkProtectedRetention(topic, configs)
   checkMirror(own, configs)
   checkDiskless(own, configs)
   checkTiering(effective, new TopicConfig(config, configs))
@@ -109,6 +112,7 @@ function alterTopic(
   const value = encodeTopic({
     name,
     configs,
+    defaults,
     partitionCount: partitions.length,
     createdRevision: createdRevisionOf(topic),
     tierId: isEnabling ? newTierId() : topic.tierId,

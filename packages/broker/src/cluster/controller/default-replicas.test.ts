@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { loadConfig } from '@ottla/config'
+import { loadConfig, TopicConfig } from '@ottla/config'
 import type { MetadataImage } from '@ottla/metadata'
+import { decodeTopic } from '@ottla/metadata/testing/internals.ts'
 import { ProtocolError } from '@ottla/protocol'
 import { clusterImage } from '../../testing/plan-image.ts'
 import type { CreateTopic } from '../commands/controller-client.ts'
+import { planAlterConfig } from './config-plans.ts'
 import { planCreateTopics } from './topic-plans.ts'
 
 interface Machines {
@@ -41,7 +43,9 @@ function created(
   }
   const [plan] = planCreateTopics(image, [whole], context)
   if (plan === undefined || plan instanceof ProtocolError) throw plan
-  return [plan.success.replicationFactor, plan.success.configs.get('min.insync.replicas')]
+  const { replicationFactor, configs, defaults } = plan.success
+  assert.equal(configs.size, whole.configs.length, 'the topic has only the overrides of its request')
+  return [replicationFactor, configs.get('min.insync.replicas') ?? defaults?.get('min.insync.replicas')]
 }
 
 const THREE = clusterOf({ machines: ['a', 'b', 'c'] })
@@ -89,4 +93,56 @@ test('a rebooted machine is counted once, even if only one of its brokers has re
   const hosts = ['10.0.0.1', '10.0.0.1', '10.0.0.1']
   const machines = ['second boot', 'first boot', 'first boot']
   assert.deepEqual(created(clusterOf({ machines, hosts, stopped: [2, 3] })), [1, undefined])
+})
+
+const MIN = 'min.insync.replicas'
+
+/** Applies AlterConfigs requests, each of which replaces all overrides, to a topic with three replicas. Returns the stored document. */
+function replaced(stored: object, ...requests: Record<string, string>[]): string {
+  let text = JSON.stringify({ v: 1, name: 't', partitions: 1, ...stored })
+  const [plain] = clusterImage([{}]).topicsById.values()
+  for (const values of requests) {
+    const image = { ...THREE, topicsByName: new Map([['t', { ...plain!, ...decodeTopic('t', text) }]]) }
+    const changes = Object.entries(values).map(([key, value]) => ({ key, operation: 'set', value }) as const)
+    const context = { config: loadConfig({}).config, newTierId: () => '' }
+    const plan = planAlterConfig(image, { type: 'topic', name: 't', complete: true, changes }, context)
+    if (plan instanceof ProtocolError) throw plan
+    text = plan.sets[0]?.puts[0]?.value ?? text
+  }
+  return text
+}
+
+const AUTOMATIC = { configs: { [MIN]: '2' }, defaults: { [MIN]: '2' }, inherited: [MIN] }
+const RETENTION = { 'retention.ms': '9' }
+const REPLACEMENTS: [
+  rule: string,
+  stored: object,
+  requests: Record<string, string>[],
+  minimum: number,
+  isOverride: boolean,
+][] = [
+  ['the automatic minimum survives a request that omits it', AUTOMATIC, [RETENTION], 2, false],
+  ['an override takes precedence over the automatic minimum', AUTOMATIC, [{ [MIN]: '1' }], 1, true],
+  ['an override with the automatic value is an override', AUTOMATIC, [{ [MIN]: '2' }], 2, true],
+  ['the automatic minimum returns when an override is removed', AUTOMATIC, [{ [MIN]: '1' }, RETENTION], 2, false],
+  ['the minimum that 0.6.0 added survives a request that omits it', { configs: { [MIN]: '2' } }, [RETENTION], 2, false],
+  ['a topic without an automatic minimum gets none', { configs: {} }, [RETENTION], 1, false],
+  ['a minimum that a client has written can be removed', { configs: {} }, [{ [MIN]: '2' }, RETENTION], 1, false],
+]
+for (const [rule, stored, requests, minimum, isOverride] of REPLACEMENTS) {
+  test(rule, () => {
+    const text = replaced(stored, ...requests)
+    const { configs, defaults } = decodeTopic('t', text)
+    assert.equal(new TopicConfig(loadConfig({}).config, configs, defaults).number(MIN), minimum)
+    assert.equal(configs.has(MIN), isOverride)
+    assert.equal(Number(JSON.parse(text).configs[MIN] ?? 1), minimum, 'earlier releases read the same minimum')
+  })
+}
+
+test('a broker setting replaces the automatic minimum, but not the safeguards of a topic', () => {
+  const { configs, defaults } = decodeTopic('t', replaced(AUTOMATIC, { 'default.write.caching': 'false' }))
+  const broker = loadConfig({ overrides: { [MIN]: '3', 'log.write.caching': 'true' } }).config
+  const topic = new TopicConfig(broker, configs, defaults)
+  assert.deepEqual([configs.size, topic.number(MIN), topic.boolean('write.caching')], [0, 3, false])
+  assert.throws(() => replaced(AUTOMATIC, { 'default.write.caching': 'true' }), { error: 'INVALID_CONFIG' })
 })

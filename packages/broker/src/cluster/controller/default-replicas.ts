@@ -21,16 +21,13 @@ export function defaultReplicas(image: MetadataImage, config: BrokerConfig): num
 }
 
 /**
- * Adds `min.insync.replicas=2` for a topic with three replicas, because otherwise the last in-sync replica could hold the only copy of a
- * record that was acknowledged with `acks=all`. The value is stored as a topic setting, so that existing topics are not affected. Explicit
- * settings take precedence.
+ * Returns the defaults of a topic with the default replication factor. Three replicas get `min.insync.replicas=2`, because otherwise the
+ * last in-sync replica could hold the only copy of a record that was acknowledged with `acks=all`. The value is stored with the topic, so
+ * that other topics are not affected.
  */
-export function withDefaultMinInSync(
-  configs: ReadonlyMap<string, string>,
-  { config, replicas }: { readonly config: BrokerConfig; readonly replicas: number },
-): ReadonlyMap<string, string> {
-  const isGiven = [REPLICATION_FACTOR, MIN_IN_SYNC].some((name) => config.isSet(name)) || configs.has(MIN_IN_SYNC)
-  return isGiven || replicas < REPLICAS_MAX ? configs : new Map([...configs, [MIN_IN_SYNC, '2']])
+export function replicationDefaults(config: BrokerConfig, replicas: number): ReadonlyMap<string, string> {
+  const isGiven = [REPLICATION_FACTOR, MIN_IN_SYNC].some((name) => config.isSet(name))
+  return new Map(isGiven || replicas < REPLICAS_MAX ? [] : [[MIN_IN_SYNC, '2']])
 }
 
 /**

@@ -6,8 +6,8 @@ test('tiered storage can be enabled but not disabled on a topic with deletion pr
   const local = new Map([['deletion.protection', 'true']])
   const tiered = new Map([...local, ['remote.storage.enable', 'true']])
   const disabled = new Map([...local, ['remote.log.delete.on.disable', 'true']])
-  checkProtectedRetention(local, tiered)
-  assert.throws(() => checkProtectedRetention(tiered, disabled), { error: 'POLICY_VIOLATION' })
+  checkProtectedRetention({ configs: local }, tiered)
+  assert.throws(() => checkProtectedRetention({ configs: tiered }, disabled), { error: 'POLICY_VIOLATION' })
 })
 
 const ON = { 'deletion.protection': 'true' }
@@ -54,7 +54,8 @@ const CHANGES: readonly [rule: string, before: Settings, after: Settings, reject
 ]
 for (const [rule, before, after, message] of CHANGES) {
   test(rule, () => {
-    const check = () => checkProtectedRetention(new Map(Object.entries(before)), new Map(Object.entries(after)))
+    const check = () =>
+      checkProtectedRetention({ configs: new Map(Object.entries(before)) }, new Map(Object.entries(after)))
     if (message === null) assert.doesNotThrow(check)
     else assert.throws(check, { error: 'POLICY_VIOLATION', message })
   })

@@ -3,15 +3,17 @@
  * records can be deleted.
  */
 import { isTieringWanted } from '@ottla/config'
+import type { TopicImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 
 type Values = ReadonlyMap<string, string>
+type Settings = Pick<TopicImage, 'configs' | 'defaults'>
 
 const SETTING = 'deletion.protection'
 const RETENTION_SETTINGS = ['cleanup.policy', 'retention.ms', 'retention.bytes', 'retention.time.basis']
 
-export function isProtected(configs: Values): boolean {
-  return configs.get(SETTING)?.trim().toLowerCase() === 'true'
+export function isProtected({ configs, defaults }: Settings): boolean {
+  return (configs.get(SETTING) ?? defaults?.get(SETTING))?.trim().toLowerCase() === 'true'
 }
 
 export function protectionError(action: string): ProtocolError {
@@ -22,8 +24,9 @@ export function protectionError(action: string): ProtocolError {
  * Rejects a change that would delete records of a protected topic. The change is rejected even if the same request removes the protection,
  * as a non-incremental AlterConfigs does when it omits the setting.
  */
-export function checkProtectedRetention(before: Values, after: Values): void {
-  if (!isProtected(before)) return
+export function checkProtectedRetention(topic: Settings, after: Values): void {
+  if (!isProtected(topic)) return
+  const before = topic.configs
   const changed = RETENTION_SETTINGS.find((name) => before.get(name) !== after.get(name))
   if (changed !== undefined) throw protectionError(`change ${changed}`)
   if (isTieringWanted(before) && !isTieringWanted(after))

@@ -130,14 +130,14 @@ export function electionRules(
   image: MetadataImage,
   config: BrokerConfig,
   eligible: (brokerId: number) => boolean = (id) => isEligible(image, id),
-): (topic: Pick<TopicImage, 'id' | 'configs'>) => TopicRules {
+): (topic: Pick<TopicImage, 'id' | 'configs' | 'defaults'>) => TopicRules {
   const usesElr = (image.features.levels.get(ELR_FEATURE) ?? 0) >= 1
   const onStoppingHosts = brokersOnStoppingHosts(image)
   const known = new Map<Uuid, TopicRules>()
   return (topic) => {
     let rules = known.get(topic.id)
     if (rules === undefined) {
-      const settings = new TopicConfig(config, topic.configs)
+      const settings = new TopicConfig(config, topic.configs, topic.defaults)
       rules = {
         isEligible: eligible,
         hasSession: (id) => image.sessions.has(id),

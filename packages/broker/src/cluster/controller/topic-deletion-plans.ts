@@ -51,7 +51,7 @@ function tombstoneRemoval({ tombstones }: MetadataImage): ChangeSet[] {
 export function planDeleteTopic(image: MetadataImage, id: Uuid, bill?: QuotaUsage): Plan<null> | ProtocolError {
   const topic = image.topicsById.get(id)
   if (topic === undefined) return new ProtocolError('UNKNOWN_TOPIC_ID', 'This server does not host this topic ID.')
-  if (isProtected(topic.configs)) return protectionError(`delete "${topic.name}"`)
+  if (isProtected(topic)) return protectionError(`delete "${topic.name}"`)
   const ofAudit = auditDeletionError(image, topic)
   if (ofAudit !== null) return ofAudit
   return attempt(() => {

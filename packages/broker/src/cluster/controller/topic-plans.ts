@@ -40,7 +40,7 @@ import { ProtocolError } from '@ottla/protocol'
 import type { CreatedTopic, CreatePartitions, CreateTopic } from '../commands/controller-client.ts'
 import { charge, type QuotaUsage } from '../commands/mutation-quota.ts'
 import { withAuditRules } from './audit-topic.ts'
-import { defaultReplicas, withDefaultMinInSync } from './default-replicas.ts'
+import { defaultReplicas, replicationDefaults } from './default-replicas.ts'
 import { checkInternalGrowth, checkInternalPolicy, withInternalPolicy } from './internal-topics.ts'
 import { badAssignment, checkManualAssignment } from './manual-assignment.ts'
 import { createdPartition, replicationFactorOf } from './partition-change.ts'
@@ -48,6 +48,7 @@ import { electionRules } from './partition-writes.ts'
 import { type PlacementRequest, placeableBrokers, placeReplicas } from './placement.ts'
 import { attempt, type Plan, SET_BYTES_MAX, SET_OPERATIONS_MAX, splitChangeSet } from './plan.ts'
 import { checkSettingLevels } from './setting-levels.ts'
+import { storedDefaults } from './topic-defaults.ts'
 import { removalOf } from './topic-deletion-plans.ts'
 
 /** The maximum number of partitions that one request may create, as in Kafka. */
@@ -112,27 +113,28 @@ function planCreateTopic(
   checkNewName(image, given.name, context)
   const command = withAuditRules(image, given)
   const settings = command.configs.filter(({ name }) => name !== ATTACHMENT)
-  const own = newConfigs({ ...command, configs: settings }, context.config)
-  const attachment = attachmentOf(image, command, own)
-  checkLinkExists(image, own)
-  checkSettingLevels(image, { before: new Map(), after: own, keyOf: (name) => TOPIC_KEYS.get(name) })
+  const configs = newConfigs({ ...command, configs: settings }, context.config)
+  const attachment = attachmentOf(image, command, configs)
+  checkLinkExists(image, configs)
+  checkSettingLevels(image, { before: new Map(), after: configs, keyOf: (name) => TOPIC_KEYS.get(name) })
   const isManual = command.assignments.length > 0
   const assignments = isManual ? manual(image, command) : automatic(image, command, context)
   const replicationFactor = assignments[0]!.length
-  const configs =
-    isManual || command.replicationFactor !== -1
-      ? own
-      : withDefaultMinInSync(own, { config: context.config, replicas: replicationFactor })
+  const isChosen = isManual || command.replicationFactor !== -1
+  const defaults = storedDefaults(
+    configs,
+    isChosen ? new Map() : replicationDefaults(context.config, replicationFactor),
+  )
   const { topicId: id, leaderEpoch } = attachment ?? { topicId: context.newTopicId(), leaderEpoch: 0 }
-  const rules = electionRules(image, context.config)({ id, configs })
+  const rules = electionRules(image, context.config)({ id, configs, defaults })
   const partitions = assignments.map((replicas, index) => ({
     ...createdPartition(index, replicas, rules),
     leaderEpoch,
   }))
   charge(context.bill, partitions.length)
   return {
-    sets: creation({ id, name: command.name, configs, partitions }),
-    success: { id, partitionCount: partitions.length, replicationFactor, configs },
+    sets: creation({ id, name: command.name, configs, defaults, partitions }),
+    success: { id, partitionCount: partitions.length, replicationFactor, configs, ...(defaults && { defaults }) },
   }
 }
 
@@ -274,15 +276,15 @@ function place(image: MetadataImage, request: Omit<PlacementRequest, 'start'>, c
   return placeReplicas(brokers, { ...request, start: context.random(brokers.length * TURNS) })
 }
 
-function creation(topic: Pick<TopicImage, 'id' | 'name' | 'configs' | 'partitions'>): ChangeSet[] {
-  const { id, name, configs, partitions } = topic
+function creation(topic: Pick<TopicImage, 'id' | 'name' | 'configs' | 'defaults' | 'partitions'>): ChangeSet[] {
+  const { id, name, configs, defaults, partitions } = topic
   const head: ChangeSet = {
     ifRevision: [
       { key: nameKey(name), revision: 0 },
       { key: topicKey(id), revision: 0 },
     ],
     puts: [
-      { key: topicKey(id), value: encodeTopic({ name, configs, partitionCount: partitions.length }) },
+      { key: topicKey(id), value: encodeTopic({ name, configs, defaults, partitionCount: partitions.length }) },
       { key: nameKey(name), value: encodeName(id) },
     ],
     deletes: [],
@@ -386,6 +388,7 @@ function growth(image: MetadataImage, topic: TopicImage, added: readonly Partiti
           partitionCount: partitions.length + added.length,
           createdRevision: createdRevisionOf(topic),
           tierId: topic.tierId,
+          defaults: topic.defaults,
         }),
       },
     ],

@@ -21,7 +21,7 @@ import {
   TOPIC_KEYS,
   TopicConfig,
 } from '@ottla/config'
-import type { MetadataImage } from '@ottla/metadata'
+import type { MetadataImage, TopicImage } from '@ottla/metadata'
 import { defaultReplicas } from '../../cluster/controller/default-replicas.ts'
 
 export interface ConfigEntry {
@@ -37,8 +37,11 @@ export interface ConfigEntry {
 
 type Values = ReadonlyMap<string, string>
 
-export function topicEntries(own: Values, config: BrokerConfig): ConfigEntry[] {
-  const topic = new TopicConfig(config, own)
+export function topicEntries(
+  { configs: own, defaults }: Pick<TopicImage, 'configs' | 'defaults'>,
+  config: BrokerConfig,
+): ConfigEntry[] {
+  const topic = new TopicConfig(config, own, defaults)
   return [...TOPIC_KEYS.values()]
     .filter((key) => !key.internal || own.has(key.name))
     .map((key) => entry(key, { value: topic.text(key.name), settings: topic.settings(key.name), readOnly: false }))
