@@ -62,6 +62,10 @@ test('alters settings and adds partitions, and deletes only the kinds that --pru
   await shop.ottla(['topic', 'create', '_service'])
   const less = 'topics: [{ name: orders, partitions: 3, settings: { retention.ms: 5000 } }]\nusers: []\nacls: []'
   const execute = async (...args: string[]) => rows(await shop.apply(less, ['--execute', ...args]))
+  assert.match(
+    await shop.apply(less),
+    /Warning: retention\.ms of topic "orders" .* to 5000, which shortens the retention/,
+  )
   assert.deepEqual(await execute(), [
     'alter topic orders retention.ms: 9223372036854775807 -> 5000',
     'alter topic orders partitions: 2 -> 3; keys will map to other partitions',

@@ -33,8 +33,10 @@ test('topic create --like copies partitions and settings from another cluster, i
     '-c',
     'segment.ms=3600000',
   ])
+  const warning = /^Setting retention\.ms=-1 on topic (keys|orders), because this cluster has other defaults.*\n/gm
+  assert.equal(printed.match(warning)?.length, 2)
   assert.equal(
-    printed,
+    printed.replaceAll(warning, ''),
     'Created topic keys with 3 partitions, replication factor 1\n' +
       'Created topic orders with 2 partitions, replication factor 1\n',
   )

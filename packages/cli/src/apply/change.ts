@@ -8,6 +8,8 @@ export interface Change {
   readonly kind: 'topic' | 'user' | 'acl'
   readonly name: string
   readonly detail: string
+  /** A line for each way in which the change puts records at risk. */
+  readonly warnings?: readonly string[]
   /** Makes the change. `mayBeDone` is true if an earlier attempt has an unknown outcome. */
   readonly execute: (mayBeDone: boolean) => Promise<void>
 }

@@ -1,6 +1,7 @@
 /** Plans the changes to topics. The brokers validate each creation and alteration, so that a bad entry stops the whole plan. */
 import {
   type ConfigChange,
+  type ConfigEntry,
   createPartitions,
   createTopics,
   deleteTopics,
@@ -17,6 +18,7 @@ import { CommandError, throwFirst } from '../exit-codes.ts'
 import { countOf } from '../output.ts'
 import type { Change, Planning } from './change.ts'
 import type { DeclaredTopic } from './declaration.ts'
+import { settingWarnings } from './setting-warnings.ts'
 
 export async function topicChanges(declared: readonly DeclaredTopic[], planning: Planning): Promise<Change[]> {
   const { client, signal, prune } = planning
@@ -101,10 +103,12 @@ async function growth(
 async function settingChanges(
   { name, settings }: DeclaredTopic,
   found: TopicDescription,
-  { client, signal, prune }: Planning,
+  planning: Planning,
 ): Promise<Change[]> {
+  const { client, signal, prune } = planning
   const resource = { type: 'topic', name } as const
-  const overrides = await overridesOf(name, { client, signal })
+  const entries = await settingsOf(name, planning)
+  const overrides = new Map(entries.filter(({ source }) => source === 'topic').map((one) => [one.name, one.value]))
   const differing = [...settings].filter(([key, value]) => !isSame(key, overrides.get(key), value))
   const unlisted = [...overrides]
     .filter((setting) => !settings.has(setting[0]) && !isSetByCluster(setting, found))
@@ -124,7 +128,8 @@ async function settingChanges(
   const detail = changes
     .map(({ name: key, value }) => `${key}: ${overrides.get(key) ?? '(default)'} -> ${value ?? '(default)'}`)
     .join(', ')
-  return [{ action: 'alter', kind: 'topic', name, detail, execute: () => alter(false) }]
+  const warnings = await settingWarnings({ topic: name, entries, changes }, planning)
+  return [{ action: 'alter', kind: 'topic', name, detail, warnings, execute: () => alter(false) }]
 }
 
 /** Brokers may report a value in its canonical form, such as `true` for `True`. */
@@ -135,23 +140,26 @@ function isSame(name: string, reported: string | null | undefined, declared: str
 
 /** Whether the cluster adds this setting by itself. Pruning it would make a second run of the same file change the topic. */
 function isSetByCluster([key, value]: [string, string | null], { isInternal, partitions }: TopicDescription): boolean {
+  // 0.6.0 and earlier stored their automatic minimum as an override.
   if (key === 'min.insync.replicas') return value === '2' && replicationFactorOf(partitions) >= 3
   if (key === 'cleanup.policy') return value === 'compact' && isInternal
   return CLUSTER_SPECIFIC_SETTINGS.test(key)
 }
 
-async function overridesOf(
+async function settingsOf(
   name: string,
   { client, signal }: Pick<Planning, 'client' | 'signal'>,
-): Promise<Map<string, string | null>> {
+): Promise<readonly ConfigEntry[]> {
   const { entries, error } = (await describeConfigs(client, [{ type: 'topic', name }], { signal }))[0]!
   throwFirst([error])
-  return new Map(entries.filter(({ source }) => source === 'topic').map((one) => [one.name, one.value]))
+  return entries
 }
 
 /** Kafka cannot validate a deletion. Without this check, a protected topic would stop the command after other topics were deleted. */
 async function deletion({ name, topicId }: TopicDescription, { client, signal }: Planning): Promise<Change> {
-  const protection = (await overridesOf(name, { client, signal })).get('deletion.protection')
+  const protection = (await settingsOf(name, { client, signal })).find(
+    (one) => one.name === 'deletion.protection',
+  )?.value
   if (protection?.trim().toLowerCase() === 'true')
     throw new CommandError(
       `Cannot prune topic "${name}": it has deletion.protection=true. List it, or set that to false`,

@@ -52,6 +52,15 @@ export async function withSourceDefaults(
         `Skipping ${unknown.join(', ')} for topic ${topic.name}: this cluster has no such setting\n`,
       )
     }
+    const pinned = entries.filter(
+      ({ name, source }) => source !== 'topic' && name in wanted && topic.configs?.[name] === undefined,
+    )
+    if (pinned.length > 0) {
+      const settings = pinned.map(({ name, value }) => `${name}=${value}`).join(', ')
+      context.streams.writeError(
+        `Setting ${settings} on topic ${topic.name}, because this cluster has other defaults. Add them to its definition\n`,
+      )
+    }
     return { ...topic, partitions: size, configs: { ...wanted, ...topic.configs } }
   })
 }
