@@ -4,14 +4,25 @@
  */
 
 import type { Client } from '@ottla/client'
-import { type AdminOptions, alterQuotas, createAcls, hasError, listAcls, listQuotas } from '@ottla/client/admin'
+import {
+  type AdminOptions,
+  alterQuotas,
+  type ClientQuotas,
+  createAcls,
+  hasError,
+  listAcls,
+  listQuotas,
+} from '@ottla/client/admin'
 import type { MetadataImage } from '@ottla/metadata'
-import type { Acl } from '@ottla/protocol'
+import { type Acl, ProtocolError } from '@ottla/protocol'
+import { planAlterQuotas } from '../cluster/controller/quota-plans.ts'
 import { groupAclRejection } from '../security/group-acls.ts'
 import { type ComparedClusters, WAIT } from './compared-clusters.ts'
 import { type AclScope, type AclTarget, aclsLeftBehind, aclsToCopy, aclText } from './copied-acls.ts'
 
 type Clusters = Pick<ComparedClusters, 'source' | 'own' | 'bounds'>
+
+const REJECTIONS_LISTED_MAX = 50
 
 /** Returns the ACLs of a cluster, or null if it has no authorizer. */
 async function aclsOf(client: Client, options: AdminOptions): Promise<Acl[] | null> {
@@ -87,8 +98,36 @@ export async function copyQuotas(clusters: Clusters): Promise<void> {
   if (rejected != null) throw rejected
 }
 
-export async function compareQuotas(clusters: ComparedClusters): Promise<void> {
-  for (const { text, values, here } of await pairedQuotas(clusters)) {
+/** Returns why this cluster would reject the quotas, or null. Earlier versions of Kafka accept more, such as a quota of 0. */
+function quotaRejection({ entity, values }: ClientQuotas, image: MetadataImage): string | null {
+  const [plan] = planAlterQuotas(image, [
+    {
+      entity: Object.entries(entity).map(([type, name]) => ({ type, name })),
+      changes: Array.from(values, ([name, value]) => ({ name, value })),
+    },
+  ])
+  return plan instanceof ProtocolError ? plan.message : null
+}
+
+export async function compareQuotas(clusters: ComparedClusters, image: MetadataImage): Promise<void> {
+  const paired = (await pairedQuotas(clusters)).map((quotas) => ({
+    ...quotas,
+    rejection: quotaRejection(quotas, image),
+  }))
+  const rejected = paired.filter(({ rejection }) => rejection !== null)
+  if (rejected.length > 0) {
+    const texts = rejected.slice(0, REJECTIONS_LISTED_MAX).map(({ text, values, rejection }) => {
+      return `${text} has ${Array.from(values, (pair) => pair.join('=')).join(', ')} (${rejection})`
+    })
+    const more = rejected.length > texts.length ? ` (and ${rejected.length - texts.length} more)` : ''
+    clusters.differences.add('quotas', {
+      status: 'different',
+      reason: `These quotas of the source cannot be copied: ${texts.join('; ')}${more}`,
+      remedy:
+        'Correct or remove them in the source (ottla quota). To block a client, use an ACL that denies it instead of a quota of 0',
+    })
+  }
+  for (const { text, values, here } of paired.filter(({ rejection }) => rejection === null)) {
     for (const [name, value] of values.entries().filter(([key, limit]) => here?.get(key) !== limit)) {
       const reason = `${name} of ${text} is ${value} in the source and ${here?.get(name) ?? 'not set'} in this cluster`
       const [status, remedy] =

@@ -3,7 +3,14 @@
 import type { Client } from '@ottla/client'
 import { listOffsets, type MirrorDescription } from '@ottla/client/admin'
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchRecordCount } from '@ottla/protocol/records'
-import { type ComparedClusters, compareEach, type Finding, NO_ACTION, WAIT } from './compared-clusters.ts'
+import {
+  type ComparedClusters,
+  compareEach,
+  type Finding,
+  NO_ACTION,
+  REMOVE_OLD_RECORDS,
+  WAIT,
+} from './compared-clusters.ts'
 import { batchesConflict } from './copy-rules.ts'
 import { type BatchPosition, type Bounds, endOfEpoch, fetchBatches, isAbortMarker } from './stored-batches.ts'
 
@@ -77,7 +84,11 @@ async function noteOpenTransactions({ own, bounds, differences }: ComparedCluste
   }
 }
 
-async function rangesOf(client: Client, { name: topic, partitions }: SharedTopic, bounds: Bounds) {
+export async function rangesOf(
+  client: Client,
+  { name: topic, partitions }: Pick<SharedTopic, 'name' | 'partitions'>,
+  bounds: Bounds,
+) {
   const offsetsAt = async (at: 'beginning' | 'end') => {
     const queries = Array.from({ length: partitions }, (_, partition) => ({ topic, partition, at }))
     return await listOffsets(client, queries, bounds)
@@ -96,12 +107,10 @@ async function ofMirror(
   const lag = Math.max(0, theirs.end - Math.max(ours.end, theirs.start))
   if (copy?.state === 'failed') {
     const reason = `Cannot copy ${partitionName}, which is ${lag} records behind the source: ${copy.error}`
-    return {
-      status: 'different',
-      reason,
-      remedy: 'Fix the cause. The link retries automatically if the error is retriable',
-      lag,
-    }
+    const remedy = /has message format [01]\b/.test(copy.error ?? '')
+      ? REMOVE_OLD_RECORDS
+      : 'Fix the cause. The link retries automatically if the error is retriable'
+    return { status: 'different', reason, remedy, lag }
   }
   if (await haveDiverged(clusters, log)) {
     const reason = `${partitionName} has diverged from the source, where it was recreated or truncated`

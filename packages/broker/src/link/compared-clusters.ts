@@ -17,6 +17,10 @@ export type Finding = Pick<LinkDifference, 'status' | 'reason' | 'remedy'> & { r
 
 export const WAIT = 'Wait for the link to catch up'
 export const NO_ACTION = 'No action is needed'
+export const REMOVE_OLD_RECORDS =
+  'Waiting does not help. In the source, set message.format.version to 0.11.0 or later, and remove the old records once they are ' +
+  'consumed: by retention, with "ottla topic delete-records", or in a compacted topic by writing their keys again. To keep them, copy ' +
+  'the topic with MirrorMaker instead, which changes the offsets'
 
 export class Differences {
   /** The differences, with only one entry per name and status, because a topic may have thousands of partitions. */
@@ -32,6 +36,9 @@ export class Differences {
 
   /** Reports an item that cannot be read as unknown. It is never assumed to be equal or absent. */
   unknown(name: string, error: unknown): void {
+    if (hasError(error, 'UNSUPPORTED_FOR_MESSAGE_FORMAT')) {
+      return this.add(name, { status: 'different', reason: errorMessageOf(error), remedy: REMOVE_OLD_RECORDS })
+    }
     const reason = `Cannot compare: ${errorMessageOf(error)}`
     const remedy = hasError(error, 'AUTHORIZATION_FAILED')
       ? 'Grant the missing permission to the user that the link authenticates as'

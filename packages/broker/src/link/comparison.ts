@@ -6,6 +6,7 @@
 import { matchesWildcards } from '@ottla/base'
 import { Coordinator } from '@ottla/client'
 import {
+  type ConfigEntry,
   createTopics,
   describeConfigs,
   describeMirrors,
@@ -22,13 +23,24 @@ import type { RequestOf } from '@ottla/protocol'
 import type { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
 import { EPOCHS_SKIPPED } from '../cluster/controller/failed-log-plans.ts'
 import { aclTargetOf, compareAcls, compareQuotas } from './acl-sync.ts'
+import { pinnedNote, readClusterDefaults } from './cluster-defaults.ts'
 import { COPY_AGAIN, type ComparedLog, compareBatches, compareLogs } from './compare-records.ts'
 import { type ComparedClusters, compareEach, Differences, type Finding, NO_ACTION, WAIT } from './compared-clusters.ts'
 import { type LinkSettings, linkSettings, linkUser, OwnGroups } from './link-settings.ts'
-import { isSameTopic, mirrorSettings, newMirror, settingChanges } from './mirror-settings.ts'
+import {
+  type ClusterDefaults,
+  EFFECTIVE,
+  isSameTopic,
+  type MirrorSettings,
+  mirrorSettings,
+  newMirror,
+  settingChanges,
+} from './mirror-settings.ts'
 import { committedIn, partitionKey } from './mirrored-offsets.ts'
+import { reportOldClients } from './old-clients.ts'
+import { findOldFormats, oldFormatSetting } from './old-formats.ts'
 import type { BatchPosition } from './stored-batches.ts'
-import { effectiveValues, Uncopied } from './uncopied.ts'
+import { type EffectiveValues, effectiveValues, Uncopied } from './uncopied.ts'
 
 const SET_OFFSETS = 'set the offsets in this cluster (ottla group reset-offsets)'
 
@@ -56,6 +68,9 @@ export class Comparison {
   readonly #clusters: ComparedClusters
   readonly #uncopied: Uncopied
   readonly #logs: ComparedLog[] = []
+  /** The source's defaults that differ from this cluster's, and that the link therefore sets on mirrors. */
+  readonly #pinned = new Map<string, string>()
+  #defaults: Promise<ClusterDefaults> | null = null
 
   constructor(request: VerifyRequest, { source, own, values, image, signal }: ComparisonOptions) {
     this.#request = request
@@ -80,7 +95,14 @@ export class Comparison {
 
   async #resume(): Promise<Partial<Verification>> {
     const positions = this.#request.resumeFrom.filter(({ topic }) => this.#isMirror(topic))
-    const isCompacted = (topic: string) => isCompactedTopic(this.#image().topicsByName.get(topic))
+    const { own, bounds } = this.#clusters
+    const topics = [...new Set(positions.map(({ topic }) => topic))]
+    const compacted = new Set<string>()
+    const read = async (name: string): Promise<void> => {
+      if (isCompactedTopic(await effectiveValues(own, { type: 'topic', name }, bounds))) compacted.add(name)
+    }
+    await compareEach(this.#clusters, topics, { nameOf: (name) => `records:${name}`, compare: read })
+    const isCompacted = (topic: string) => compacted.has(topic)
     return { unverified: await compareBatches(this.#clusters, positions, isCompacted) }
   }
 
@@ -107,7 +129,14 @@ export class Comparison {
       await compareAcls(this.#clusters, aclTargetOf(this.#image())).catch((error) =>
         this.#differences.unknown('acls', error),
       )
-    if (quotas) await compareQuotas(this.#clusters).catch((error) => this.#differences.unknown('quotas', error))
+    if (quotas)
+      await compareQuotas(this.#clusters, this.#image()).catch((error) => this.#differences.unknown('quotas', error))
+    if (this.#pinned.size > 0)
+      this.#differences.add('topic-defaults', pinnedNote(this.#pinned, await this.#ownDefaults()))
+    if (this.#request.proposed.length > 0) {
+      const groupIds = survey.groups.map(({ groupId }) => groupId).filter((id) => !denied.has(`group:${id}`))
+      await reportOldClients(this.#clusters, groupIds).catch((error) => this.#differences.unknown('clients', error))
+    }
     await this.#uncopied.report(survey.groups.map(({ groupId }) => groupId))
     const unverified = this.#logs
       .filter(({ topic }) => records && this.#isMirror(topic))
@@ -172,11 +201,19 @@ export class Comparison {
         return this.#differences.add(`topic:${name}`, { status: 'different', reason, remedy })
       }
       const ours = this.#image().topicsByName.get(name)
-      if (ours === undefined) return await this.#explainMissing(topic)
+      if (ours === undefined) return await this.#explainMissing(topic, denied)
       const isMirror = this.#isMirror(name)
       if (!this.#compareIdentity(topic, ours)) return
       const { differences } = this.#clusters
-      if (isMirror) await this.#compareSettings(ours).catch((error) => differences.unknown(`settings:${name}`, error))
+      const effective = await effectiveValues(own, { type: 'topic', name }, bounds)
+      if (isMirror)
+        await this.#compareSettings(ours, effective).catch((error) => differences.unknown(`settings:${name}`, error))
+      // A promoted topic keeps its pinned values, but no longer depends on the source's settings, which may be unreadable by now.
+      else
+        await this.#sourceSettings(name).then(
+          (settings) => this.#notePinned(settings, ours),
+          () => undefined,
+        )
       if (denied.has(`records:${name}`)) return
       const partitions = Math.min(topic.partitions.length, ours.partitions.length)
       const mirrorsByPartition = new Map(byTopic.get(name)?.map((copy) => [copy.partition, copy]))
@@ -185,7 +222,7 @@ export class Comparison {
         name,
         partitions,
         isMirror,
-        isCompacted: isCompactedTopic(ours),
+        isCompacted: isCompactedTopic(effective),
         wasCopied,
         mirrors: mirrorsByPartition,
       }
@@ -218,15 +255,24 @@ export class Comparison {
   }
 
   /** Determines why a topic is missing, by validating the topic creation request that the link would send. */
-  async #explainMissing(topic: TopicDescription): Promise<void> {
+  async #explainMissing(topic: TopicDescription, denied: ReadonlySet<string>): Promise<void> {
     const { own, bounds } = this.#clusters
     const { link, proposed } = this.#request
-    const { values, adjustments, inherited } = await this.#sourceSettings(topic.name)
+    const settings = await this.#sourceSettings(topic.name)
+    const { values, inherited, entries } = settings
     // The controller rejects a mirror of a link that does not exist yet, so an ordinary topic takes its place.
     const mirror = { ...newMirror(topic, { link, values }), ...(proposed.length > 0 && { configs: values }) }
     const { error, configs } = (await createTopics(own, [mirror], { ...bounds, validateOnly: true }))[0]!
     if (configs !== undefined) this.#uncopied.addTopic(inherited, configs)
-    this.#noteAdjustments(topic.name, adjustments)
+    this.#notePinned(settings)
+    const records = `records:${topic.name}`
+    const ofFormat = denied.has(records)
+      ? null
+      : await findOldFormats(this.#clusters, { name: topic.name, partitions: topic.partitions.length, entries }).catch(
+          (error: unknown) => this.#differences.unknown(records, error),
+        )
+    if (ofFormat) this.#differences.add(records, ofFormat)
+    this.#noteAdjustments(topic.name, settings)
     const name = `topic:${topic.name}`
     if (error === null || error.error === 'TOPIC_ALREADY_EXISTS') {
       return this.#differences.add(name, { status: 'pending', reason: 'The topic is not mirrored yet', remedy: WAIT })
@@ -239,35 +285,65 @@ export class Comparison {
     })
   }
 
-  async #compareSettings(mirror: TopicImage): Promise<void> {
+  async #compareSettings(mirror: TopicImage, effective: EffectiveValues): Promise<void> {
     const name = `settings:${mirror.name}`
-    const { values, adjustments, inherited } = await this.#sourceSettings(mirror.name)
-    const { own, bounds } = this.#clusters
-    this.#uncopied.addTopic(inherited, await effectiveValues(own, { type: 'topic', name: mirror.name }, bounds))
+    const settings = await this.#sourceSettings(mirror.name)
+    const { values, inherited } = settings
+    this.#uncopied.addTopic(inherited, effective)
+    this.#notePinned(settings)
     for (const { name: setting, value } of settingChanges(mirror.configs, values)) {
       const reason = `${setting} is ${value ?? 'not set'} in the source and ${mirror.configs.get(setting) ?? 'not set'} in this cluster`
       this.#differences.add(name, { status: 'pending', reason, remedy: WAIT })
     }
-    this.#noteAdjustments(mirror.name, adjustments)
+    this.#noteAdjustments(mirror.name, settings)
   }
 
-  #noteAdjustments(topic: string, adjustments: readonly string[]): void {
+  /** For a promoted topic, only the values that it still has are pinned. */
+  #notePinned({ pinned, values }: MirrorSettings, promoted?: TopicImage): void {
+    for (const name of pinned) {
+      if (promoted === undefined || promoted.configs.get(name) === values[name]) this.#pinned.set(name, values[name]!)
+    }
+  }
+
+  #noteAdjustments(topic: string, { adjustments, missing, entries }: SourceSettings): void {
     if (adjustments.length === 0) return
-    this.#differences.add(`settings:${topic}`, { status: 'note', reason: adjustments.join('; '), remedy: NO_ACTION })
+    const remedies = [
+      ...(oldFormatSetting(entries) === null
+        ? []
+        : ['Remove message.format.version in the source, because records in that format cannot be mirrored']),
+      ...(missing.length === 0
+        ? []
+        : [
+            `Check whether the topic needs ${missing.join(', ')}. What this cluster supports can be set with: ottla topic alter ${topic} --set NAME=VALUE`,
+          ]),
+    ]
+    const remedy = remedies.join('. ') || NO_ACTION
+    this.#differences.add(`settings:${topic}`, { status: 'note', reason: adjustments.join('; '), remedy })
   }
 
-  async #sourceSettings(name: string) {
+  #ownDefaults(): Promise<ClusterDefaults> {
+    this.#defaults ??= readClusterDefaults(this.#clusters.own, this.#image(), this.#clusters.bounds)
+    return this.#defaults
+  }
+
+  async #sourceSettings(name: string): Promise<SourceSettings> {
     const { source, bounds } = this.#clusters
     const { error, entries } = (await describeConfigs(source, [{ type: 'topic', name }], bounds))[0]!
     if (error !== null) throw error
-    const copied = mirrorSettings(entries)
-    const inherited = entries.filter((entry) => entry.source !== 'topic' && !(entry.name in copied.values))
-    return { ...copied, inherited }
+    const copied = mirrorSettings(entries, await this.#ownDefaults())
+    const inherited = entries.filter((entry) => entry.source !== 'topic' && !EFFECTIVE.has(entry.name))
+    return { ...copied, entries, inherited }
   }
 }
 
-function isCompactedTopic(topic: TopicImage | undefined): boolean {
-  return topic?.configs.get('cleanup.policy')?.includes('compact') ?? false
+interface SourceSettings extends MirrorSettings {
+  readonly entries: readonly ConfigEntry[]
+  /** The settings that the source topic inherits, and that the link never pins. */
+  readonly inherited: readonly ConfigEntry[]
+}
+
+function isCompactedTopic(effective: EffectiveValues): boolean {
+  return effective.get('cleanup.policy')?.includes('compact') ?? false
 }
 
 interface ComparedGroups {

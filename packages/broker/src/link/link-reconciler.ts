@@ -21,10 +21,12 @@ import {
   type TopicDescription,
 } from '@ottla/client/admin'
 import { dynamicConfig, type MetadataImage, type TopicImage } from '@ottla/metadata'
+import { SAFEGUARD_CHANGES } from '../cluster/controller/topic-defaults.ts'
 import { aclTargetOf, copyAcls, copyQuotas } from './acl-sync.ts'
+import { readClusterDefaults } from './cluster-defaults.ts'
 import { LinkFailures } from './link-failures.ts'
 import { type LinkSettings, OwnGroups } from './link-settings.ts'
-import { isSameTopic, mirrorSettings, newMirror, settingChanges } from './mirror-settings.ts'
+import { type ClusterDefaults, isSameTopic, mirrorSettings, newMirror, settingChanges } from './mirror-settings.ts'
 import { MirroredOffsets } from './mirrored-offsets.ts'
 
 export interface LinkReconcilerOptions {
@@ -53,6 +55,8 @@ export class LinkReconciler implements AsyncDisposable {
   readonly #failures: LinkFailures
   readonly #wakeUps = new Notifier()
   #isWoken = false
+  /** This cluster's defaults, which a round reads when it first needs them. */
+  #defaults: Promise<ClusterDefaults> | null = null
   #known: { readonly topicsById: MetadataImage['topicsById']; readonly requested: readonly TopicImage[] } | null = null
 
   constructor(options: LinkReconcilerOptions) {
@@ -132,6 +136,7 @@ export class LinkReconciler implements AsyncDisposable {
       const mirror = image().topicsByName.get(name)
       return error === null && !isInternal && (matchesAny(settings.topics, name) || (mirror && this.#isOurs(mirror)))
     })
+    this.#defaults = null
     const names = new Set(wanted.map(({ name }) => name))
     for (const name of this.#comparedMs.keys()) if (!names.has(name)) this.#comparedMs.delete(name)
     this.#failures.retain((subject) => !subject.startsWith('topic:') || names.has(subject.slice('topic:'.length)))
@@ -184,10 +189,12 @@ export class LinkReconciler implements AsyncDisposable {
   }
 
   async #reconcile(topic: TopicDescription, mirror: TopicImage | undefined): Promise<void> {
-    const { source, own, link, logger } = this.#options
+    const { source, own, link, logger, image } = this.#options
     const { signal } = this.#stop
     const resource = { type: 'topic', name: topic.name } as const
-    const { values, adjustments } = mirrorSettings(only(await describeConfigs(source, [resource], { signal })).entries)
+    const { entries } = only(await describeConfigs(source, [resource], { signal }))
+    this.#defaults ??= readClusterDefaults(own, image(), { timeoutMs: TIMEOUT_MS, signal })
+    const { values, adjustments } = mirrorSettings(entries, await this.#defaults)
     if (mirror === undefined) {
       only(await createTopics(own, [newMirror(topic, { link, values })], { signal }))
       const fields = { link, topic: topic.name, adjustments }
@@ -239,7 +246,7 @@ export class LinkReconciler implements AsyncDisposable {
         return { name: setting, operation: 'delete', value: null }
       })
       // A mirror has no deletion protection, and the registry would set it only at its first write.
-      if (name === '_schemas') changes.push({ name: 'deletion.protection', operation: 'set', value: 'true' })
+      if (name === '_schemas') changes.push(...SAFEGUARD_CHANGES)
       const resource = { type: 'topic', name } as const
       const [altered] = await incrementalAlterConfigs(own, [{ resource, changes }], { signal })
       if (altered!.error === null)

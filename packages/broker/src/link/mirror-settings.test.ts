@@ -16,7 +16,7 @@ test('a mirror inherits the retention settings of its source topic, even if they
     entry('leader.replication.throttled.replicas', '*'),
     entry('redpanda.remote.write', 'true'),
   ]
-  assert.deepEqual(mirrorSettings(entries).values, {
+  assert.deepEqual(mirrorSettings(entries, new Map()).values, {
     'retention.ms': '-1',
     'cleanup.policy': 'delete',
     'segment.bytes': '1048576',
@@ -29,13 +29,15 @@ test('a source setting that this cluster would reject is clamped or omitted, and
     entry('message.format.version', '2.1'),
     entry('compression.type', 'x'),
   ]
-  assert.deepEqual(mirrorSettings(entries), {
+  assert.deepEqual(mirrorSettings(entries, new Map()), {
     values: { 'segment.bytes': '1048576' },
     adjustments: [
       'segment.bytes=100000 is out of range, so the mirror uses 1048576',
       'message.format.version=2.1 is not copied',
       'compression.type=x is not copied',
     ],
+    missing: ['compression.type'],
+    pinned: [],
   })
 })
 
@@ -66,8 +68,18 @@ test('the single timestamp limit of an earlier Kafka applies to each direction w
     entry('message.timestamp.after.max.ms', '9223372036854775807', 'default'),
     entry('message.timestamp.before.max.ms', '7000'),
   ]
-  assert.deepEqual(mirrorSettings(entries), {
+  assert.deepEqual(mirrorSettings(entries, new Map()), {
     values: { 'message.timestamp.after.max.ms': '5000', 'message.timestamp.before.max.ms': '7000' },
     adjustments: [],
+    missing: [],
+    pinned: ['message.timestamp.after.max.ms'],
   })
+})
+
+test('an inherited value is pinned unless every broker of this cluster has it as its default', () => {
+  const pinnedWith = (source: ConfigEntry['source'], ...here: string[]) =>
+    mirrorSettings([entry('retention.ms', '9', source)], new Map([['retention.ms', new Set(here)]])).values
+  assert.deepEqual(pinnedWith('static-broker', '9'), {})
+  for (const here of [['5'], ['9', '5'], []]) assert.deepEqual(pinnedWith('default', ...here), { 'retention.ms': '9' })
+  assert.deepEqual(pinnedWith('topic', '9'), { 'retention.ms': '9' })
 })

@@ -5,11 +5,11 @@ import type { TopicImage } from '@ottla/metadata'
 import { ZERO_UUID } from '@ottla/protocol'
 
 /**
- * These settings determine which records a topic retains and accepts, and how consumers receive them. Their effective values are copied even
- * if they are broker defaults in the source, because this cluster's defaults may differ: a mirror must not delete records that its source
- * retains, nor reject records that its source accepts.
+ * These settings determine which records a topic retains and accepts, and how consumers receive them. A mirror must not delete records that
+ * its source retains, nor reject records that its source accepts. So a value that the source topic inherits from its brokers is pinned on the
+ * mirror, but only if this cluster's default differs.
  */
-const EFFECTIVE: ReadonlySet<string> = new Set([
+export const EFFECTIVE: ReadonlySet<string> = new Set([
   'cleanup.policy',
   'compression.type',
   'delete.retention.ms',
@@ -33,6 +33,9 @@ const OF_BROKERS = /^(diskless|mirror|remote|local)\.|throttled\.replicas$|^(pre
 const TIMESTAMP_DIFFERENCE = 'message.timestamp.difference.max.ms'
 const TIMESTAMP_LIMITS = ['message.timestamp.after.max.ms', 'message.timestamp.before.max.ms']
 
+/** The settings whose absence changes nothing for applications. */
+const WITHOUT_EFFECT = /throttled\.replicas$|^(preallocate|message\.format\.version|message\.downconversion\.enable)$/
+
 /** Whether a mirror gets this setting if its source topic sets it. */
 export function isCopiedIfSet(name: string): boolean {
   return !OF_BROKERS.test(name)
@@ -42,21 +45,36 @@ export interface MirrorSettings {
   readonly values: Readonly<Record<string, string>>
   /** A message for each setting that is not copied unchanged. */
   readonly adjustments: readonly string[]
+  /** The settings of the source topic that the mirror lacks, and that may matter. */
+  readonly missing: readonly string[]
+  /** The names in `values` that the source topic only inherits. */
+  readonly pinned: readonly string[]
 }
 
-export function mirrorSettings(entries: readonly ConfigEntry[]): MirrorSettings {
+/** For each setting of `EFFECTIVE`, the values that the brokers of this cluster give a topic without an override. */
+export type ClusterDefaults = ReadonlyMap<string, ReadonlySet<string>>
+
+export function mirrorSettings(entries: readonly ConfigEntry[], defaults: ClusterDefaults): MirrorSettings {
+  const pinned: string[] = []
+  const missing: string[] = []
   const values: Record<string, string> = {}
   const adjustments: string[] = []
   for (const { name, value, source } of withTimestampLimits(entries)) {
     if (value === null || (source !== 'topic' && !EFFECTIVE.has(name))) continue
     const key = OF_BROKERS.test(name) ? undefined : TOPIC_KEYS.get(name)
     const valid = key === undefined ? null : nearestValid(key, value)
+    if (source !== 'topic' && valid !== null) {
+      const here = defaults.get(name)
+      if (here?.size === 1 && here.has(valid)) continue
+      pinned.push(name)
+    }
     if (valid !== null) values[name] = valid
+    if (valid === null && !WITHOUT_EFFECT.test(name)) missing.push(name)
     if (valid === null) adjustments.push(`${name}=${value} is not copied`)
     else if (violation(key!, value) !== null)
       adjustments.push(`${name}=${value} is out of range, so the mirror uses ${valid}`)
   }
-  return { values, adjustments }
+  return { values, adjustments, missing, pinned }
 }
 
 function withTimestampLimits(entries: readonly ConfigEntry[]): readonly ConfigEntry[] {
@@ -93,10 +111,7 @@ export function isSameTopic({ configs }: TopicImage, { topicId }: TopicDescripti
   return known === ZERO_UUID || topicId === ZERO_UUID || known === topicId
 }
 
-/**
- * This cluster sets `min.insync.replicas` on new topics that use the default replication factor. Without that setting, a machine failure
- * could lose acknowledged records.
- */
+/** An override of this setting stays, because an operator or an earlier release has chosen it for this cluster's machines. */
 const MIN_IN_SYNC = 'min.insync.replicas'
 
 /** Returns the changes that are needed to give the mirror the desired settings. */
@@ -104,9 +119,9 @@ export function settingChanges(
   own: ReadonlyMap<string, string>,
   wanted: Readonly<Record<string, string>>,
 ): ConfigChange[] {
-  const gone = [...own.keys()].filter((name) => {
-    return wanted[name] === undefined && !OF_BROKERS.test(name) && name !== MIN_IN_SYNC
-  })
+  const gone = [...own.keys()].filter(
+    (name) => wanted[name] === undefined && !OF_BROKERS.test(name) && name !== MIN_IN_SYNC,
+  )
   const set = Object.entries(wanted).filter(([name, value]) => own.get(name) !== value)
   return [
     ...gone.map((name) => ({ name, operation: 'delete', value: null }) as const),

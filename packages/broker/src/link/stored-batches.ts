@@ -5,7 +5,15 @@ import { FETCH_BY_NAME_MAX } from '@ottla/client/admin'
 import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
-import { batchesIn, isControl, readBatchHeader, readControlRecord, withoutMirrorEnds } from '@ottla/protocol/records'
+import {
+  batchesIn,
+  batchMagic,
+  isControl,
+  MAGIC_V2,
+  readBatchHeader,
+  readControlRecord,
+  withoutMirrorEnds,
+} from '@ottla/protocol/records'
 
 export interface BatchPosition {
   readonly topic: string
@@ -15,6 +23,9 @@ export interface BatchPosition {
 
 type BatchRead = BatchPosition & { readonly bytesMax?: number }
 
+/** The size of a batch up to its magic byte, which all message formats have in the same place. */
+const BYTES_THROUGH_MAGIC = 17
+
 export interface Bounds {
   readonly timeoutMs: number
   readonly signal: AbortSignal
@@ -22,7 +33,7 @@ export interface Bounds {
 
 /**
  * Returns the batches starting at the offset. The list is empty only at the end of the log. Returns null if the offset is out of range.
- * Rejects with ProtocolError or a connection error.
+ * Rejects with ProtocolError or a connection error, and with UNSUPPORTED_FOR_MESSAGE_FORMAT if the offset is in message format 0 or 1.
  */
 export async function fetchBatches(client: Client, read: BatchRead, bounds: Bounds): Promise<Buffer[] | null> {
   const canRetry = (error: unknown) => error instanceof ProtocolError && error.error === 'REQUEST_TIMED_OUT'
@@ -42,8 +53,13 @@ async function fetchOnce(client: Client, { topic, partition, offset, bytesMax = 
   const error = errorName(row.errorCode)
   if (error === 'OFFSET_OUT_OF_RANGE') return null
   if (error !== 'NONE') throw failure(error)
+  const records = row.records ?? Buffer.alloc(0)
+  if (records.length >= BYTES_THROUGH_MAGIC && batchMagic(records, 0) < MAGIC_V2) {
+    const message = `The record at offset ${offset} of ${topic}-${partition} has a message format from before Kafka 0.11`
+    throw new ProtocolError('UNSUPPORTED_FOR_MESSAGE_FORMAT', message)
+  }
   // Remove the mirror end records, because a source of an earlier release returns them in fetches and this cluster does not.
-  const batches = [...batchesIn(withoutMirrorEnds(row.records ?? Buffer.alloc(0)))]
+  const batches = [...batchesIn(withoutMirrorEnds(records))]
   // A broker responds without records if its read from tiered storage takes too long.
   if (batches.length === 0 && offset < row.highWatermark) throw failure('REQUEST_TIMED_OUT')
   return batches

@@ -24,7 +24,7 @@ import type { Bounds } from './stored-batches.ts'
 /** The number of items that a note lists. It gives the count of the others. */
 const LISTED_MAX = 50
 
-type EffectiveValues = ReadonlyMap<string, string | null>
+export type EffectiveValues = ReadonlyMap<string, string | null>
 
 export interface UncopiedOptions extends AclTarget {
   readonly settings: LinkSettings

@@ -233,6 +233,6 @@ export async function remove(context: CommandContext, name: string, options: Bro
   const changes = entries.map((entry): ConfigChange => ({ name: entry.name, operation: 'delete', value: null }))
   await change(context, client, { resource: { type: 'link', name }, changes })
   await print(context, `Deleted link ${name}.\n`)
-  const left = unaccepted(differences, {})
+  const left = [...unaccepted(differences, {}), ...differences.filter((one) => one.name === 'topic-defaults')]
   if (left.length > 0) context.streams.writeError(`This cluster differs from the source:\n${differencesText(left)}`)
 }

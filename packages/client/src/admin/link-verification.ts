@@ -6,8 +6,9 @@ import { type AdminOptions, adminRequest, errorOf } from './call.ts'
 
 export interface LinkDifference {
   /**
-   * `topic:T`, `settings:T`, `records:T`, `group:G`, `topics`, `groups`, `acls`, `quotas` or `source`. The notes on what a link does not
-   * copy are `users`, `other-acls`, `other-quotas`, `defaults`, `group-settings` and `group-settings:G`.
+   * `topic:T`, `settings:T`, `records:T`, `group:G`, `topics`, `groups`, `acls`, `quotas`, `clients` or `source`. The notes on what a link does not
+   * copy are `users`, `other-acls`, `other-quotas`, `defaults`, `group-settings` and `group-settings:G`. The note
+   * `topic-defaults` lists the source's defaults that the link sets on each mirror.
    */
   readonly name: string
   /**
