@@ -362,6 +362,20 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     duration: 'seconds',
   },
   {
+    name: 'oracle-record-removed',
+    path: 'compat/oracle/record-removed-versions.ts',
+    usage: '[API…]',
+    summary: 'Records the responses of Kafka 3.9 to the request versions that Kafka 4 has removed',
+    needs: [KAFKA],
+  },
+  {
+    name: 'old-clients',
+    path: 'compat/old-clients/run.ts',
+    usage: '[BROKER…]',
+    summary: 'Runs old clients with their defaults on Kafka 2.8, the current Kafka and Ottla, and prints the table',
+    needs: [KAFKA, 'Go', 'Python 3.7 or 3.8, which OTTLA_OLD_PYTHON names'],
+  },
+  {
     name: 'oracle-record',
     path: 'compat/oracle/record.ts',
     usage: '[--new] [API…]',

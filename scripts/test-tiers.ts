@@ -99,7 +99,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       cores: 0.6,
       isQuick: true,
     },
-    { files: ['tests/compat/oracle/oracle'], cores: 0.4 },
+    { files: ['tests/compat/oracle/oracle', 'tests/compat/oracle/removed-versions'], cores: 0.4 },
     { name: 'commands', files: ['tests/e2e/cli/*'], cores: 0.5 },
     {
       name: 'clusters of processes',

@@ -122,8 +122,8 @@ test('the broker does not respond to any API version that it does not advertise'
   const { apiKeys } = await fixture.bystander.request(ApiVersions, {}, { versionMax: 2 })
   const lastVersions = new Map(apiKeys.map(({ apiKey, maxVersion }) => [apiKey, maxVersion]))
   let count = 0
-  for (const [key, { name, versions }] of everyApi) {
-    for (const version of unsupportedVersions(versions, lastVersions.get(key))) {
+  for (const [key, { name, servedVersions }] of everyApi) {
+    for (const version of unsupportedVersions(servedVersions, lastVersions.get(key))) {
       if (key === ApiVersions.key) continue
       await fixture.closesOn(framed(headerBytes({ key, version })))
       const lines = await fixture.newLogLines()

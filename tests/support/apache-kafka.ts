@@ -4,13 +4,14 @@
  * to use instead. Callers choose the broker's settings.
  */
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { deferred } from '@ottla/base'
 import { decodeResponse, encodeRequest } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { Child } from './child.ts'
+import { installOnce } from './install-once.ts'
 import { reservePort } from './ports.ts'
 import { type RunOptions, run, succeed } from './processes.ts'
 import { RawConnection } from './raw-connection.ts'
@@ -41,6 +42,8 @@ export interface ApacheKafkaOptions {
   readonly formatArgs?: readonly string[]
   /** A directory with additional classes, such as plug-ins. */
   readonly classes?: string
+  /** The jars of another version of Kafka, which must have KRaft: see `mavenJars`. */
+  readonly jars?: string
   /** JVM options. Default: SERVER_JVM. */
   readonly jvm?: readonly string[]
   /** Environment variables for the broker, in addition to those of this process. */
@@ -78,7 +81,7 @@ const OUTPUT_CHARS_MAX = 20_000
 /** The directory of Kafka's jars. Fetches them if they are missing. */
 export async function kafkaJars(): Promise<string> {
   const given = process.env['OTTLA_KAFKA_JARS']
-  const jars = given ?? (await cachedJars())
+  const jars = given ?? (await mavenJars(KAFKA_VERSION, ['kafka_2.13', 'kafka-tools']))
   const isThisKafka = readdirSync(jars).includes(`kafka_2.13-${KAFKA_VERSION}.jar`)
   if (!isThisKafka) throw new Error(`"${jars}" does not contain the jars of Apache Kafka ${KAFKA_VERSION}`)
   return jars
@@ -137,7 +140,7 @@ export class ApacheKafka implements AsyncDisposable {
   /** Resolves when the broker is ready. Existing broker data in the directory is reused. */
   static async start(options: ApacheKafkaOptions): Promise<ApacheKafka> {
     const { directory, settings = {}, jvm = SERVER_JVM, environment = {}, formatArgs = [] } = options
-    const jars = await kafkaJars()
+    const jars = options.jars ?? (await kafkaJars())
     const ports = options.ports ?? (await reserveKafkaPorts())
     const { advertisedPort = ports.port } = options
     const more = options.moreListener === undefined ? '' : `,${options.moreListener}://127.0.0.1:${ports.morePort}`
@@ -287,32 +290,29 @@ function javaArgs(jvm: readonly string[], jars: string, rest: readonly string[])
   return [...jvm, '-cp', join(jars, '*'), ...rest]
 }
 
-async function cachedJars(): Promise<string> {
-  const cache = cacheDirectory()
-  const jars = join(cache, 'lib')
-  if (existsSync(jars)) return jars
-  mkdirSync(cache, { recursive: true })
-  const pom = join(cache, 'pom.xml')
-  writeFileSync(pom, POM)
-  const partial = join(cache, 'lib-partial')
-  const args = ['-q', '-B', '-f', pom, 'dependency:copy-dependencies', `-DoutputDirectory=${partial}`]
-  await succeed('mvn', args, { timeoutMs: FETCH_MS_MAX })
-  // The directory is renamed to its final name only after it contains all files.
-  renameSync(partial, jars)
-  return jars
+/** Returns a directory with these artifacts of `org.apache.kafka` and their dependencies. Maven fetches them on first use. */
+export function mavenJars(version: string, artifacts: readonly string[] = ['kafka_2.13']): Promise<string> {
+  return installOnce(join(cacheDirectory(version), 'lib'), async (directory) => {
+    const pom = join(cacheDirectory(version), 'pom.xml')
+    writeFileSync(pom, pomOf(version, artifacts))
+    const args = ['-q', '-B', '-f', pom, 'dependency:copy-dependencies', `-DoutputDirectory=${directory}`]
+    await succeed('mvn', args, { timeoutMs: FETCH_MS_MAX })
+  })
 }
 
-function cacheDirectory(): string {
-  return join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'ottla', `kafka-${KAFKA_VERSION}`)
+function cacheDirectory(version = KAFKA_VERSION): string {
+  return join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'ottla', `kafka-${version}`)
 }
 
-const dependency = (artifact: string) =>
-  `<dependency><groupId>org.apache.kafka</groupId><artifactId>${artifact}</artifactId><version>${KAFKA_VERSION}</version></dependency>`
-
-const POM = `<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
+function pomOf(version: string, artifacts: readonly string[]): string {
+  const dependencies = artifacts.map((artifact) => {
+    return `<dependency><groupId>org.apache.kafka</groupId><artifactId>${artifact}</artifactId><version>${version}</version></dependency>`
+  })
+  return `<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
 <groupId>ottla</groupId><artifactId>oracle</artifactId><version>1</version><packaging>pom</packaging>
-<dependencies>${dependency('kafka_2.13')}${dependency('kafka-tools')}</dependencies></project>
+<dependencies>${dependencies.join('')}</dependencies></project>
 `
+}
 
 async function knowsItself(address: BrokerAddress, advertisedPort: number): Promise<boolean> {
   try {

@@ -73,7 +73,7 @@ export function buildProgram(runner: Runner, typed: readonly string[] = []): Com
       settings = clientSettings(command.opts()['client'] ?? [])
       invoked = command
     })
-    .description('A durable, partitioned log that every Kafka client can talk to.')
+    .description('A durable, partitioned log for Kafka clients of version 0.11 or later.')
     .version(VERSION)
     .exitOverride()
     .addHelpText('after', `\n${EXIT_CODES_HELP}\n\n${CLUSTERS_HELP}\n\n${CLIENT_SETTINGS_HELP}`)

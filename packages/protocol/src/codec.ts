@@ -72,7 +72,10 @@ export type Listener = 'broker' | 'controller'
 export interface Api<Q extends Table = Table, S extends Table = Table> {
   readonly key: number
   readonly name: string
+  /** The versions of the current Kafka. Ottla's client sends no others. */
   readonly versions: VersionRange
+  /** The versions that a broker serves, which include those that Kafka 4 has removed (KIP-896) if they carry no records. */
+  readonly servedVersions: VersionRange
   readonly flexible: number
   /** The listeners on which Kafka accepts the request. */
   readonly listeners: readonly Listener[]
@@ -90,6 +93,8 @@ export type ResponseInputOf<A extends AnyApi> = Input<A['response']['table']>
 
 export type ApiOptions = {
   readonly versions: VersionRange
+  /** The first of `servedVersions`. Default: the first of `versions`. */
+  readonly servedFrom?: number
   readonly flexible?: number
   readonly listeners: readonly Listener[]
   readonly unstableLast?: boolean
@@ -101,10 +106,11 @@ export function api<Q extends Table, S extends Table>(
   options: ApiOptions,
   tables: { request: Q; response: S },
 ): Api<Q, S> {
-  const request = new Message(`${name}Request`, tables.request, options)
-  const response = new Message(`${name}Response`, tables.response, options)
-  const { versions, listeners, unstableLast = false } = options
-  return { key, name, versions, flexible: request.flexible, listeners, unstableLast, request, response }
+  const { versions, servedFrom = versions[0], listeners, unstableLast = false } = options
+  const servedVersions = [servedFrom, versions[1]] as const
+  const request = new Message(`${name}Request`, tables.request, { ...options, versions: servedVersions })
+  const response = new Message(`${name}Response`, tables.response, { ...options, versions: servedVersions })
+  return { key, name, versions, servedVersions, flexible: request.flexible, listeners, unstableLast, request, response }
 }
 
 /**

@@ -95,7 +95,7 @@ export const START_OPTIONS = {
 
 export const START_HELP = {
   usage: 'ottla start [server.properties ...] [options]',
-  description: 'Starts a broker that works with every Kafka client.',
+  description: 'Starts a broker that works with Kafka clients of version 0.11 (2017) or later.',
   options: Object.entries<StartOption>(START_OPTIONS).flatMap(([name, { value, help }]) =>
     help === undefined ? [] : [{ flags: value === undefined ? `--${name}` : `--${name} ${value}`, help }],
   ),

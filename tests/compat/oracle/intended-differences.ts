@@ -36,6 +36,12 @@ const NOT_SERVED: readonly IntendedDifference[] = [
   { api: 'SaslHandshake', path: /apiKeys\[\d+\]$/, ottla: [ABSENT] },
 ].map((intended) => ({ reason: 'ApiVersions lists only supported APIs', ...intended }))
 
+const REMOVED_VERSIONS: readonly IntendedDifference[] = [
+  { path: /apiKeys\[(2|8|9|19|20|23|27|29|30|31|32|34|35|38|39|40|41)\]\.minVersion$/, ottla: [0] },
+  // These fields are not sent in any version of Kafka 4. The decoder fills them in, and a recording may lack them.
+  { path: /\.(oldStyleOffsets|isDefault)$/, kafka: [ABSENT], isOptional: true },
+].map((intended) => ({ reason: 'Versions that Kafka 4 has removed', ...intended }))
+
 const OWN_FEATURE: readonly IntendedDifference[] = [
   { api: 'ApiVersions', path: /(supportedFeatures|finalizedFeatures)\[ottla\.metadata\]$/, kafka: [ABSENT] },
 ].map((intended) => ({ reason: 'Ottla’s own feature', ...intended }))
@@ -358,7 +364,16 @@ const REVISIONS: IntendedDifference = {
 }
 
 export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
-  ...[MORE_DETAIL, NOT_SERVED, OWN_FEATURE, ALREADY_FINISHED, WRITER_EPOCH, LEADER_AFTER_ERROR, IMPOSSIBLE_VALUES],
+  ...[
+    MORE_DETAIL,
+    NOT_SERVED,
+    REMOVED_VERSIONS,
+    OWN_FEATURE,
+    ALREADY_FINISHED,
+    WRITER_EPOCH,
+    LEADER_AFTER_ERROR,
+    IMPOSSIBLE_VALUES,
+  ],
   ...[
     TWICE,
     EMPTY_LISTS,

@@ -1,7 +1,7 @@
 /** Starts Apache Kafka for the scenarios, with the settings of a profile and a temporary data directory. */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { ApacheKafka, kafkaJars } from '../../support/apache-kafka.ts'
+import { ApacheKafka, kafkaJars, TOOL_JVM } from '../../support/apache-kafka.ts'
 import { succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { PROFILES, PROVIDER_KEYS, type ProfileName } from './profiles.ts'
@@ -41,12 +41,18 @@ function plugInSettings(profile: ProfileName, directory: TempDirectory): Readonl
   }
 }
 
+/** An earlier version of Kafka. */
+export interface OlderKafka {
+  readonly jars: string
+  readonly warmUp: typeof warmUp
+}
+
 export class Kafka implements AsyncDisposable {
   readonly #broker: ApacheKafka
   readonly #directory: TempDirectory
   readonly target: Target
 
-  static async start(profile: ProfileName): Promise<Kafka> {
+  static async start(profile: ProfileName, older?: OlderKafka): Promise<Kafka> {
     const directory = new TempDirectory('oracle')
     const hasSasl = profile === 'logins'
     const plugIn = PLUG_INS[profile]
@@ -54,11 +60,12 @@ export class Kafka implements AsyncDisposable {
       directory: directory.path,
       settings: { ...PROFILES[profile], ...plugInSettings(profile, directory) },
       ...(plugIn !== undefined && { classes: await compiled(plugIn, directory) }),
-      jvm: JVM,
+      jvm: older === undefined ? JVM : [...TOOL_JVM, ...JVM],
+      ...(older && { jars: older.jars }),
       ...(hasSasl && { moreListener: 'LOGIN' }),
     })
     const kafka = new Kafka(broker, directory, hasSasl ? broker.morePort : broker.port)
-    if (!hasSasl) await warmUp(kafka.target, profile)
+    if (!hasSasl) await (older?.warmUp ?? warmUp)(kafka.target, profile)
     return kafka
   }
 

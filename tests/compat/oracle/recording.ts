@@ -23,8 +23,8 @@ export class Recording {
   readonly #outcomes = new Map<string, readonly unknown[]>()
 
   /** Loads the recorded responses of an API. The result is empty if none were recorded. */
-  static of(api: AnyApi): Recording {
-    const path = pathOf(api)
+  static of(api: AnyApi, kafka = KAFKA_VERSION): Recording {
+    const path = pathOf(api, kafka)
     return new Recording(existsSync(path) ? readFileSync(path, 'utf8').trimEnd().split('\n') : [])
   }
 
@@ -48,7 +48,7 @@ export interface Recorded {
 }
 
 /** Replaces the file of an API. */
-export function writeRecording(api: AnyApi, recorded: readonly Recorded[]): void {
+export function writeRecording(api: AnyApi, recorded: readonly Recorded[], kafka = KAFKA_VERSION): void {
   const lines = new Map<string, { scenario: string; versions: number[]; outcomes: string }>()
   for (const { scenario, version, outcomes } of recorded) {
     const text = JSON.stringify(outcomes)
@@ -62,10 +62,12 @@ export function writeRecording(api: AnyApi, recorded: readonly Recorded[]): void
   const rows = [...lines.values()].map(({ scenario, versions, outcomes }) => {
     return `{"scenario":${JSON.stringify(scenario)},"versions":${JSON.stringify(versions)},"outcomes":${outcomes}}`
   })
-  writeFileSync(pathOf(api), [JSON.stringify({ kafka: KAFKA_VERSION, api: api.name }), ...rows, ''].join('\n'))
+  writeFileSync(pathOf(api, kafka), [JSON.stringify({ kafka, api: api.name }), ...rows, ''].join('\n'))
 }
 
-function pathOf({ key, name }: AnyApi): URL {
+/** The recordings of an earlier Kafka are in a folder that is named after its version. */
+function pathOf({ key, name }: AnyApi, kafka: string): URL {
+  const folder = kafka === KAFKA_VERSION ? '' : `${kafka}/`
   const fileName = name.replaceAll(/(?<=[a-z])(?=[A-Z])/g, '-').toLowerCase()
-  return new URL(`${String(key).padStart(2, '0')}-${fileName}.ndjson`, DIRECTORY)
+  return new URL(`${folder}${String(key).padStart(2, '0')}-${fileName}.ndjson`, DIRECTORY)
 }

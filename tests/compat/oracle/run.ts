@@ -24,6 +24,8 @@ export interface Target {
   readonly places: readonly (readonly [string, string])[]
   /** The time until a change is visible to other requests, or 0 if it is visible before its response is sent. */
   readonly propagationMs: number
+  /** The highest version of each API that a step may use, by API name. Default: no limit. */
+  readonly versionsMax?: Readonly<Record<string, number>>
 }
 
 /** The versions for setup and verification requests. For APIs that switched to topic ids, this is the last version with topic names. */
@@ -151,7 +153,7 @@ class Run implements Disposable {
 
   async #requestOnce(step: RequestStep): Promise<Frame | string> {
     const { api, options } = step
-    const version = options.version ?? this.#versionOf(api)
+    const version = Math.min(options.version ?? this.#versionOf(api), this.#target.versionsMax?.[api.name] ?? Infinity)
     const correlationId = ++this.#correlationId
     const clientId = options.clientId === undefined ? 'oracle' : options.clientId
     const connection = await this.#connection(options.on)

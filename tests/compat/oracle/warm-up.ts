@@ -23,8 +23,9 @@ const INTERNAL = {
   configs: [{ name: 'cleanup.policy', value: 'compact' }],
 }
 
+/** Before version 6, a group that does not exist is described without an error. */
 const isLoaded = ({ groups }: { groups: { errorCode: number }[] }): boolean =>
-  groups[0]!.errorCode === GROUP_ID_NOT_FOUND
+  [GROUP_ID_NOT_FOUND, 0].includes(groups[0]!.errorCode)
 const isReady = (reply: { errorCode: number }) => reply.errorCode === 0
 
 const WARM_UP = scenario(CreateTopics, 'warm up', {

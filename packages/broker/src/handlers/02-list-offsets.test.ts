@@ -273,3 +273,17 @@ test('a leader that was elected while truncating its log returns NOT_LEADER_OR_F
   one.disk.releaseSyncs()
   await one.until(cutting)
 })
+
+test('version 0 returns one exact offset, and the end offset for a time after the last record', async () => {
+  await using opened = await open()
+  await produceOne(opened.client, batchOf({ records: [{}, { timestampMs: NOW_MS + 5 }, {}] }))
+  const found = []
+  for (const timestamp of [EARLIEST, LATEST, NOW_MS + 5, NOW_MS + 6]) {
+    const topics = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp }] }]
+    found.push(
+      (await opened.client.request(ListOffsets, 0, { replicaId: -1, topics })).topics[0]!.partitions[0]!
+        .oldStyleOffsets,
+    )
+  }
+  assert.deepEqual(found, [[0], [3], [1], [3]])
+})

@@ -17,6 +17,8 @@
  * A leader returns the end offset only after it has confirmed its leadership (partition/leader/leadership-confirmations.ts). A deposed
  * leader would return an offset below acknowledged records, and a client that reads to the end would miss them.
  *
+ * Version 0 returns a list. Kafka 3 fills it with the start offsets of segments, by the times of their files. Ottla returns one exact offset.
+ *
  * A lookup by timestamp reads the log. Several such lookups run concurrently, because each may need several requests to the object store.
  */
 
@@ -126,12 +128,14 @@ function keyOf(name: string, { partitionIndex }: RequestedPartition): string {
 }
 
 function responseOf(
-  { partitionIndex }: RequestedPartition,
+  { partitionIndex, maxNumOffsets }: RequestedPartition,
   found: Found | ErrorName,
   apiVersion: number,
 ): PartitionResponse {
   if (typeof found === 'string') return { partitionIndex, errorCode: errorCode(found) }
   const { offset, timestamp, leaderEpoch } = found
+  if (apiVersion === 0)
+    return { partitionIndex, errorCode: 0, oldStyleOffsets: offset >= 0 && maxNumOffsets > 0 ? [offset] : [] }
   if (apiVersion < LEADER_EPOCH_FROM) return { partitionIndex, errorCode: 0, offset, timestamp }
   return { partitionIndex, errorCode: 0, offset, timestamp, leaderEpoch }
 }
@@ -153,7 +157,7 @@ async function listOne(
   { name, requested, request, isTwice, startMs }: Lookup,
 ): Promise<Found | ErrorName> {
   if (!context.authorize('describe', 'topic', name)) return 'TOPIC_AUTHORIZATION_FAILED'
-  if (isTwice) return 'INVALID_REQUEST'
+  if (isTwice && context.apiVersion > 0) return 'INVALID_REQUEST'
   const { timestamp } = requested
   if (timestamp < 0 && context.apiVersion < (KNOWN_FROM.get(timestamp) ?? Infinity)) return 'UNSUPPORTED_VERSION'
   const partition = findNamedPartition(parts, name, requested.partitionIndex)
@@ -178,6 +182,8 @@ async function listOne(
     const found = isLagging && timestamp === LATEST ? NOT_FOUND : await find(partition, timestamp, bound)
     // If the deletion of a segment has failed meanwhile, the search may have missed that segment in both tiers.
     if (partition.isOffline) return 'KAFKA_STORAGE_ERROR'
+    // Version 0 asks where to start reading so that nothing after the time is missed.
+    if (found === NOT_FOUND && !isLagging && context.apiVersion === 0) return { ...NOT_FOUND, offset: bound }
     if (found !== NOT_FOUND || !isLagging || TIERED_ONLY_TIMESTAMPS.has(timestamp)) return found
     return context.apiVersion >= NOT_AVAILABLE_FROM ? 'OFFSET_NOT_AVAILABLE' : 'LEADER_NOT_AVAILABLE'
   } catch (error) {

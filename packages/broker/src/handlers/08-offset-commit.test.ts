@@ -17,7 +17,7 @@ const partition = (partitionIndex: number, committedMetadata: string | null = nu
 
 test('offsets can be committed and fetched with every API version', async () => {
   await using fixture = await GroupFixture.open()
-  for (let version = 2; version <= 10; version++) {
+  for (let version = 0; version <= 10; version++) {
     assert.deepEqual(await fixture.commit(version, { 0: version, 3: version + 1 }), ['0: NONE', '3: NONE'])
     assert.deepEqual([await fixture.fetched(0), await fixture.fetched(3)], [version, version + 1])
   }

@@ -281,3 +281,12 @@ for (const [settings, source] of [
     assert.deepEqual(described, [`1 from ${source}`, `1 from ${source}`])
   })
 }
+
+test('version 0 marks every value of a topic as a default, except its overrides', async () => {
+  await using broker = await withTopic({ 'log.retention.ms': '9' })
+  const { results } = await send(broker, [resource(2, 'a')], { version: 0 })
+  assert.deepEqual(
+    results[0]!.configs.filter(({ isDefault }) => !isDefault).map(({ name }) => name),
+    ['cleanup.policy'],
+  )
+})

@@ -3,7 +3,7 @@
  * source. The documentation strings are Ottla's rather than Kafka's, and are loaded on first use.
  */
 
-import type { ConfigType } from '@ottla/config'
+import { CONFIG_SOURCE, type ConfigType } from '@ottla/config'
 import { dynamicConfig, topicNameProblem } from '@ottla/metadata'
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
@@ -96,7 +96,7 @@ function describeResource(
     resourceName: resource.resourceName,
     configs: wanted.map((entry) => {
       const { key, value } = entry
-      return configReply(entry, { request, documentation: documentation(kind, { name: key.name, value }) })
+      return configReply(entry, { request, kind, documentation: documentation(kind, { name: key.name, value }) })
     }),
   }
 }
@@ -108,9 +108,7 @@ const ENTRIES_OF: {
     const problem = topicNameProblem(name)
     if (problem !== null) return new ProtocolError('INVALID_TOPIC_EXCEPTION', problem)
     const topic = parts.image().topicsByName.get(name)
-    return topic === undefined
-      ? new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION')
-      : topicEntries(topic.configs, parts.config())
+    return topic === undefined ? new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION') : topicEntries(topic, parts.config())
   },
   broker(parts, name) {
     if (name === '') return clusterEntries(dynamicConfig(parts.image(), 'broker', '').values)
@@ -133,7 +131,7 @@ const ENTRIES_OF: {
 
 function configReply(
   entry: ConfigEntry,
-  requested: { request: Request; documentation: string | null },
+  requested: { request: Request; kind: ResourceKind; documentation: string | null },
 ): Result['configs'][number] {
   const { key, value, isSecret, source, readOnly, settings } = entry
   const shown = (text: string) => (isSecret ? null : text)
@@ -141,6 +139,7 @@ function configReply(
     name: key.name,
     value,
     readOnly,
+    isDefault: isDefault(entry, requested.kind),
     configSource: source,
     isSensitive: isSecret,
     synonyms: requested.request.includeSynonyms
@@ -149,6 +148,14 @@ function configReply(
     configType: TYPE_CODE[key.type],
     documentation: requested.documentation,
   }
+}
+
+/**
+ * Version 0 has this flag instead of the source. For a topic it means that there is no override, as in Kafka before 1.1, so that a tool does
+ * not mistake a broker's setting for the topic's own.
+ */
+function isDefault({ source }: ConfigEntry, kind: ResourceKind): boolean {
+  return kind === 'topic' ? source !== CONFIG_SOURCE.topic : source === CONFIG_SOURCE.default
 }
 
 function failed(

@@ -24,6 +24,10 @@ const REMOTE_OPERATION = { topic: '', operation: 'copy, fetch, delete' }
 const REQUESTS = {
   ottla_requests_total: counter('Requests received.', API),
   ottla_request_failures_total: counter('Requests whose handler failed.', API),
+  ottla_outdated_requests_total: counter(
+    'Requests that were rejected because the client is too old. The log names the client.',
+    API,
+  ),
   ottla_request_duration_seconds: histogram('Time from the last byte of a request to its response.', API),
   ottla_request_latency_milliseconds: {
     type: 'summary',

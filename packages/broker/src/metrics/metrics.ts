@@ -94,6 +94,13 @@ export function metricsText(sources: MetricSources): string {
       'ottla_request_failures_total',
       perApi(counters, ({ failures }) => failures.value),
     ),
+    metric(
+      'ottla_outdated_requests_total',
+      perApi(
+        counters.filter(({ api }) => api.servedVersions[0] > 0),
+        ({ outdated }) => outdated.value,
+      ),
+    ),
     latencies(counters),
     metric(
       'ottla_throttled_requests_total',

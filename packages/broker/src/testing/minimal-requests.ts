@@ -111,7 +111,7 @@ export function minimalRequest(key: number, version: number, { topics = false } 
 function minimalPlacementRequest(key: number, version: number): RequestInputOf<AnyApi> {
   switch (key) {
     case 29:
-      return minimalAclFilter()
+      return minimalAclFilter(version)
     case 30:
       return {
         creations: [
@@ -119,7 +119,7 @@ function minimalPlacementRequest(key: number, version: number): RequestInputOf<A
         ],
       }
     case 31:
-      return { filters: [minimalAclFilter()] }
+      return { filters: [minimalAclFilter(version)] }
     case 43:
       return { topicPartitions: [{ topic: 't', partitions: [0] }] }
     case 45:
@@ -152,9 +152,15 @@ function minimalPlacementRequest(key: number, version: number): RequestInputOf<A
 }
 
 /** A filter that matches all ACLs. */
-function minimalAclFilter() {
+function minimalAclFilter(version: number) {
   const all = { resourceNameFilter: null, principalFilter: null, hostFilter: null }
-  return { ...all, resourceTypeFilter: 1, patternTypeFilter: 1, operation: 1, permissionType: 1 }
+  return {
+    ...all,
+    resourceTypeFilter: 1,
+    ...(version > 0 && { patternTypeFilter: 1 }),
+    operation: 1,
+    permissionType: 1,
+  }
 }
 
 /** Returns a minimal group request for the group `g` and the nonexistent member `m`. */

@@ -2,7 +2,9 @@
 import { api } from '../codec.ts'
 import { array, int8, int16, int32, int64, string, timestamp64 } from '../types.ts'
 
-export const ListOffsets = api(2, 'ListOffsets', { versions: [1, 11], flexible: 6, listeners: ['broker'] }, {
+export const ListOffsets = api(2, 'ListOffsets', {
+  versions: [1, 11], servedFrom: 0, flexible: 6, listeners: ['broker'],
+}, {
   request: {
     replicaId:      int32,
     isolationLevel: int8.since(2).default(0),
@@ -12,6 +14,7 @@ export const ListOffsets = api(2, 'ListOffsets', { versions: [1, 11], flexible: 
         partitionIndex:     int32,
         currentLeaderEpoch: int32.since(4).default(-1).ignorable(),
         timestamp:          timestamp64,
+        maxNumOffsets:      int32.until(0).default(1),
       }),
     }),
     timeoutMs:      int32.since(10).default(0).ignorable(),
@@ -21,11 +24,12 @@ export const ListOffsets = api(2, 'ListOffsets', { versions: [1, 11], flexible: 
     topics:         array({
       name:       string,
       partitions: array({
-        partitionIndex: int32,
-        errorCode:      int16,
-        timestamp:      timestamp64.default(-1),
-        offset:         int64.default(-1),
-        leaderEpoch:    int32.since(4).default(-1),
+        partitionIndex:  int32,
+        errorCode:       int16,
+        oldStyleOffsets: array(int64).until(0).default([]),
+        timestamp:       timestamp64.since(1).default(-1),
+        offset:          int64.since(1).default(-1),
+        leaderEpoch:     int32.since(4).default(-1),
       }),
     }),
   },

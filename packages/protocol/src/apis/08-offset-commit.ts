@@ -3,13 +3,15 @@ import { api } from '../codec.ts'
 import { array, bool, int16, int32, int64Saturating, string, uuid } from '../types.ts'
 import { ZERO_UUID } from '../wire.ts'
 
-export const OffsetCommit = api(8, 'OffsetCommit', { versions: [2, 10], flexible: 8, listeners: ['broker'] }, {
+export const OffsetCommit = api(8, 'OffsetCommit', {
+  versions: [2, 10], servedFrom: 0, flexible: 8, listeners: ['broker'],
+}, {
   request: {
     groupId:                   string,
-    generationIdOrMemberEpoch: int32.default(-1).ignorable(),
-    memberId:                  string.ignorable(),
+    generationIdOrMemberEpoch: int32.since(1).default(-1).ignorable(),
+    memberId:                  string.since(1).ignorable(),
     groupInstanceId:           string.since(7).nullable().default(null),
-    retentionTimeMs:           int64Saturating.until(4).default(-1).ignorable(),
+    retentionTimeMs:           int64Saturating.since(2).until(4).default(-1).ignorable(),
     topics:                    array({
       name:       string.until(9).default('').ignorable(),
       topicId:    uuid.since(10).default(ZERO_UUID).ignorable(),
@@ -17,6 +19,7 @@ export const OffsetCommit = api(8, 'OffsetCommit', { versions: [2, 10], flexible
         partitionIndex:       int32,
         committedOffset:      int64Saturating,
         committedLeaderEpoch: int32.since(6).default(-1).ignorable(),
+        commitTimestamp:      int64Saturating.since(1).until(1).default(-1).ignorable(),
         committedMetadata:    string.nullable(),
       }),
     }),

@@ -3,7 +3,9 @@ import { api } from '../codec.ts'
 import { array, bool, int16, int32, int64Saturating, string, uuid } from '../types.ts'
 import { ZERO_UUID } from '../wire.ts'
 
-export const OffsetFetch = api(9, 'OffsetFetch', { versions: [1, 10], flexible: 6, listeners: ['broker'] }, {
+export const OffsetFetch = api(9, 'OffsetFetch', {
+  versions: [1, 10], servedFrom: 0, flexible: 6, listeners: ['broker'],
+}, {
   request: {
     groupId:       string.until(7).default(''),
     topics:        array({ name: string, partitionIndexes: array(int32) }).until(7).nullable(2),

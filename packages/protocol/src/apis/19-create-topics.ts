@@ -4,7 +4,7 @@ import { array, bool, int8, int16, int32, string, uuid } from '../types.ts'
 import { ZERO_UUID } from '../wire.ts'
 
 export const CreateTopics = api(19, 'CreateTopics', {
-  versions: [2, 7], flexible: 5, listeners: ['broker', 'controller'],
+  versions: [2, 7], servedFrom: 0, flexible: 5, listeners: ['broker', 'controller'],
 }, {
   request: {
     topics:       array({
@@ -15,15 +15,15 @@ export const CreateTopics = api(19, 'CreateTopics', {
       configs:           array({ name: string, value: string.nullable() }),
     }),
     timeoutMs:    int32.default(60000),
-    validateOnly: bool.default(false),
+    validateOnly: bool.since(1).default(false),
   },
   response: {
-    throttleTimeMs: int32.default(0).ignorable(),
+    throttleTimeMs: int32.since(2).default(0).ignorable(),
     topics:         array({
       name:                 string,
       topicId:              uuid.since(7).default(ZERO_UUID).ignorable(),
       errorCode:            int16,
-      errorMessage:         string.nullable().ignorable(),
+      errorMessage:         string.since(1).nullable().ignorable(),
       topicConfigErrorCode: int16.tag(0, 5).ignorable(),
       numPartitions:        int32.since(5).default(-1).ignorable(),
       replicationFactor:    int16.since(5).default(-1).ignorable(),

@@ -4,7 +4,7 @@ import { array, int16, int32, string, uuid } from '../types.ts'
 import { ZERO_UUID } from '../wire.ts'
 
 export const DeleteTopics = api(20, 'DeleteTopics', {
-  versions: [1, 6], flexible: 4, listeners: ['broker', 'controller'],
+  versions: [1, 6], servedFrom: 0, flexible: 4, listeners: ['broker', 'controller'],
 }, {
   request: {
     topics:     array({ name: string.nullable().default(null), topicId: uuid }).since(6).default([]),
@@ -12,7 +12,7 @@ export const DeleteTopics = api(20, 'DeleteTopics', {
     timeoutMs:  int32,
   },
   response: {
-    throttleTimeMs: int32.default(0).ignorable(),
+    throttleTimeMs: int32.since(1).default(0).ignorable(),
     responses:      array({
       name:         string.nullable(6),
       topicId:      uuid.since(6).default(ZERO_UUID).ignorable(),

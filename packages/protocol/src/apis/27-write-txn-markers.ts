@@ -6,7 +6,9 @@
 import { api } from '../codec.ts'
 import { array, bool, int8, int16, int32, int64, string } from '../types.ts'
 
-export const WriteTxnMarkers = api(27, 'WriteTxnMarkers', { versions: [1, 2], flexible: 1, listeners: ['broker'] }, {
+export const WriteTxnMarkers = api(27, 'WriteTxnMarkers', {
+  versions: [1, 2], servedFrom: 0, flexible: 1, listeners: ['broker'],
+}, {
   request: {
     markers: array({
       producerId:         int64,

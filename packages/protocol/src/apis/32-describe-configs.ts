@@ -3,7 +3,7 @@ import { api } from '../codec.ts'
 import { array, bool, int8, int16, int32, string } from '../types.ts'
 
 export const DescribeConfigs = api(32, 'DescribeConfigs', {
-  versions: [1, 4], flexible: 4, listeners: ['broker', 'controller'],
+  versions: [1, 4], servedFrom: 0, flexible: 4, listeners: ['broker', 'controller'],
 }, {
   request: {
     resources:            array({
@@ -11,7 +11,7 @@ export const DescribeConfigs = api(32, 'DescribeConfigs', {
       resourceName:      string,
       configurationKeys: array(string).nullable(),
     }),
-    includeSynonyms:      bool.default(false),
+    includeSynonyms:      bool.since(1).default(false),
     includeDocumentation: bool.since(3).default(false),
   },
   response: {
@@ -25,9 +25,10 @@ export const DescribeConfigs = api(32, 'DescribeConfigs', {
         name:          string,
         value:         string.nullable(),
         readOnly:      bool,
-        configSource:  int8.default(-1).ignorable(),
+        isDefault:     bool.until(0).default(false).ignorable(),
+        configSource:  int8.since(1).default(-1).ignorable(),
         isSensitive:   bool,
-        synonyms:      array({ name: string, value: string.nullable(), source: int8 }).ignorable(),
+        synonyms:      array({ name: string, value: string.nullable(), source: int8 }).since(1).ignorable(),
         configType:    int8.since(3).default(0).ignorable(),
         documentation: string.since(3).nullable().ignorable(),
       }),

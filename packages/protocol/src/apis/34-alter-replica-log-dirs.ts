@@ -3,7 +3,7 @@ import { api } from '../codec.ts'
 import { array, int16, int32, string } from '../types.ts'
 
 export const AlterReplicaLogDirs = api(34, 'AlterReplicaLogDirs', {
-  versions: [1, 2], flexible: 2, listeners: ['broker'],
+  versions: [1, 2], servedFrom: 0, flexible: 2, listeners: ['broker'],
 }, {
   request: {
     dirs: array({

@@ -2,7 +2,9 @@
 import { api } from '../codec.ts'
 import { array, bool, int16, int32, int64, int64Saturating, string } from '../types.ts'
 
-export const DescribeLogDirs = api(35, 'DescribeLogDirs', { versions: [1, 5], flexible: 2, listeners: ['broker'] }, {
+export const DescribeLogDirs = api(35, 'DescribeLogDirs', {
+  versions: [1, 5], servedFrom: 0, flexible: 2, listeners: ['broker'],
+}, {
   request: {
     topics: array({ topic: string, partitions: array(int32) }).nullable(),
   },

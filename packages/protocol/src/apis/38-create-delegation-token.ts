@@ -3,7 +3,7 @@ import { api } from '../codec.ts'
 import { array, bytes, expiry64, int16, int32, int64, int64Saturating, string } from '../types.ts'
 
 export const CreateDelegationToken = api(38, 'CreateDelegationToken', {
-  versions: [1, 3], flexible: 2, listeners: ['broker', 'controller'],
+  versions: [1, 3], servedFrom: 0, flexible: 2, listeners: ['broker', 'controller'],
 }, {
   request: {
     ownerPrincipalType: string.since(3).nullable(),

@@ -3,7 +3,7 @@ import { api } from '../codec.ts'
 import { bytes, expiry64, int16, int32, int64Saturating } from '../types.ts'
 
 export const RenewDelegationToken = api(39, 'RenewDelegationToken', {
-  versions: [1, 2], flexible: 2, listeners: ['broker', 'controller'],
+  versions: [1, 2], servedFrom: 0, flexible: 2, listeners: ['broker', 'controller'],
 }, {
   request: {
     hmac:          bytes,

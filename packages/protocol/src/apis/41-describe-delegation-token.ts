@@ -3,7 +3,7 @@ import { api } from '../codec.ts'
 import { array, bytes, expiry64, int16, int32, int64, string } from '../types.ts'
 
 export const DescribeDelegationToken = api(41, 'DescribeDelegationToken', {
-  versions: [1, 3], flexible: 2, listeners: ['broker', 'controller'],
+  versions: [1, 3], servedFrom: 0, flexible: 2, listeners: ['broker', 'controller'],
 }, {
   request: {
     owners: array({ principalType: string, principalName: string }).nullable(),

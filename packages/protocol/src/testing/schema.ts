@@ -46,8 +46,8 @@ const OWN_TAGS_MIN = 1000
 /** Renders each of Ottla's message definitions as lines of text, keyed by message name. */
 export function linesOfTables(): ReadonlyMap<string, readonly string[]> {
   const apis = [...everyApi.values()].flatMap((api) => [
-    [api.request, headOf(api)] as const,
-    [api.response, `key ${api.key}`] as const,
+    [{ ...api.request, versions: api.versions }, headOf(api)] as const,
+    [{ ...api.response, versions: api.versions }, `key ${api.key}`] as const,
   ])
   const stored = everyData.map((message) => [message, `key ${'type' in message ? message.type : -1}`] as const)
   return new Map([...apis, ...stored].map(([message, head]) => [message.name, linesOfTable(message, head)]))
@@ -78,7 +78,10 @@ function headText(key: number, listeners: readonly string[], isUnstable: boolean
   return `key ${key} on ${listeners.join()}${isUnstable ? ', last version unstable' : ''}`
 }
 
-function linesOfTable({ table, versions, flexible }: AnyMessage, head: string): string[] {
+function linesOfTable(
+  { table, versions, flexible }: Pick<AnyMessage, 'table' | 'versions' | 'flexible'>,
+  head: string,
+): string[] {
   const first = Math.max(versions[0], flexible)
   return [`${head}, versions ${versions.join('-')}, flexible ${first}`, ...fieldsOfTable(table, versions)]
 }

@@ -18,6 +18,10 @@ const APIS = [
     reason: `Those for ${explained('client metrics', 'client-metrics')} need no plug-in`,
     text: /^(GetTelemetrySubscriptions|PushTelemetry)\(.*/,
   },
+  {
+    reason: `Ottla also serves ${explained('older versions', 'versions-that-kafka-4-has-removed')}`,
+    text: /(?<=\((2|8|9|19|20|23|27|29|30|31|32|34|35|38|39|40|41)\): )\d+(?= to)/,
+  },
 ]
 const REJECTED_UPDATE = wording(/(?<=^Could not \w+ \S+ to \d+\.).*/)
 const groupAt = (level: number): RegExp =>

@@ -57,7 +57,8 @@ interface OffsetOwner {
 /** An OffsetCommit request in which every topic has a name, even if the client sent topic ids. */
 export type CommitCall = Call<OffsetCommitRequest, CommitReply>
 
-type OffsetCommitRequest = Omit<RequestOf<typeof OffsetCommit>, 'unlessSubscribed'> & {
+type OffsetCommitRequest = Omit<RequestOf<typeof OffsetCommit>, 'topics' | 'unlessSubscribed'> & {
+  readonly topics: RequestOf<typeof TxnOffsetCommit>['topics']
   readonly unlessSubscribed?: boolean
 }
 

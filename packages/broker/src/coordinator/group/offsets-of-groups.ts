@@ -13,13 +13,15 @@ import { type MetadataImage, type Uuid, ZERO_UUID } from '@ottla/metadata'
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import type { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
+import type { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'
 import type { CoordinatorRecord, RecordOrigin, TransactionEnd } from '../runtime/state-machine.ts'
 import { Uncommitted } from '../runtime/uncommitted-changes.ts'
 import type { CommitCheck, CommittedTopic, Group } from './group.ts'
 import { type GroupRecordOf, groupRecord, groupTombstone } from './group-records.ts'
 import { type CommittedOffset, OffsetTable, type TopicOffsets } from './offset-table.ts'
 
-export type CommitTopics = RequestOf<typeof OffsetCommit>['topics']
+/** The topics of a commit, in the form that OffsetCommit and TxnOffsetCommit share. */
+export type CommitTopics = RequestOf<typeof TxnOffsetCommit>['topics']
 export type CommitReply = ResponseInputOf<typeof OffsetCommit>
 type CommitPartition = CommitTopics[number]['partitions'][number]
 

@@ -275,3 +275,14 @@ test('if the handler of an API fails to load, the connection is closed, and the 
   assert.match(logger.lines[0]!.message, /^Failed to load the handler for RenewDelegationToken/)
   assert.notEqual((await renew()).errorCode, 0)
 })
+
+test('a request that is too old is counted, and rejected with its client id and a remedy', () => {
+  const { dispatch, requests } = dispatcherWith(() => null)
+  const request = Buffer.concat([Buffer.from('0000000000010003000000010007', 'hex'), Buffer.from('billing')])
+  assert.throws(() => dispatch(request), /Fetch version 3 .* The client "billing" is too old\..* Upgrade the client/)
+  const counted = requests.counters.filter(({ outdated }) => outdated.value > 0)
+  assert.deepEqual(
+    counted.map(({ api, outdated }) => [api.name, outdated.value]),
+    [['Fetch', 1]],
+  )
+})

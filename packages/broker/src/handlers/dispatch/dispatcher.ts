@@ -38,6 +38,11 @@ import { RequestQuotas } from './request-quotas.ts'
 import { RequestSplitter, requestElementsMax, WHOLE_MAX } from './request-splitter.ts'
 
 const API_VERSIONS_KEY = 18
+/** Only Produce and Fetch, the first two APIs, carry records. */
+const FETCH_KEY = 1
+const OLD_FORMAT_REMEDY =
+  'It needs a message format from before Kafka 0.11. Upgrade the client, or set its Kafka version (such as Version or api_version) to 0.11 or later'
+const LOGGED_ID_LENGTH_MAX = 200
 
 type Reply = ResponseInputOf<AnyApi>
 
@@ -72,6 +77,8 @@ export interface RequestCounters {
   readonly api: AnyApi
   readonly requests: Counter
   readonly failures: Counter
+  /** The number of requests that were rejected because their version is too old. */
+  readonly outdated: Counter
   /** The number of requests that resulted in throttling. */
   readonly throttled: Counter
   /** The time in milliseconds from receiving the request's last byte until the response is encoded. */
@@ -166,6 +173,7 @@ export class RequestDispatcher {
         load: isLazy ? () => served.load() : null,
         requests: new Counter(),
         failures: new Counter(),
+        outdated: new Counter(),
         throttled: new Counter(),
         latencyMs: new Histogram(),
       }
@@ -290,12 +298,19 @@ export class RequestDispatcher {
     }
   }
 
-  #route({ apiKey, apiVersion }: RequestHeader): Route {
+  #route({ apiKey, apiVersion, clientId }: RequestHeader): Route {
     const route = this.#routes[apiKey]
     if (route === undefined) throw new DecodeError(`API key ${apiKey} is not supported`)
     if (isServed(route, apiVersion)) return route
     const [first, last] = route.versions
-    throw new DecodeError(`${route.api.name} version ${apiVersion} is not supported, only ${first} to ${last}`)
+    const problem = `${route.api.name} version ${apiVersion} is not supported, only ${first} to ${last}`
+    if (apiVersion >= 0 && apiVersion < first) {
+      route.outdated.add()
+      const client = JSON.stringify(clientId?.slice(0, LOGGED_ID_LENGTH_MAX) ?? '')
+      const remedy = route.api.key <= FETCH_KEY ? OLD_FORMAT_REMEDY : 'Upgrade the client'
+      throw new DecodeError(`${problem}. The client ${client} is too old. ${remedy}`)
+    }
+    throw new DecodeError(problem)
   }
 
   /** Responds to an ApiVersions request in a version that this broker does not support. Only its correlation id can be read (KIP-511). */

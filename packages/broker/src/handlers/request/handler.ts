@@ -112,7 +112,7 @@ export interface LazyApi<A extends AnyApi = AnyApi> {
 }
 
 export function lazy<A extends AnyApi>(api: A, load: () => Promise<ServedApi<A>>): LazyApi<A> {
-  return { api, versions: api.versions, load }
+  return { api, versions: api.servedVersions, load }
 }
 
 export function serve<A extends AnyApi>(
@@ -121,7 +121,7 @@ export function serve<A extends AnyApi>(
   failedReply: (request: RequestOf<A>, failure: Failure) => ResponseInputOf<A>,
   mayHaveRejections: (reply: ResponseInputOf<A>) => boolean = () => true,
 ): ServedApi<A> {
-  return { api, versions: api.versions, handle, failedReply, mayHaveRejections }
+  return { api, versions: api.servedVersions, handle, failedReply, mayHaveRejections }
 }
 
 /**
