@@ -102,7 +102,8 @@ function replaced(stored: object, ...requests: Record<string, string>[]): string
   let text = JSON.stringify({ v: 1, name: 't', partitions: 1, ...stored })
   const [plain] = clusterImage([{}]).topicsById.values()
   for (const values of requests) {
-    const image = { ...THREE, topicsByName: new Map([['t', { ...plain!, ...decodeTopic('t', text) }]]) }
+    const { configs, defaults } = decodeTopic('t', text)
+    const image = { ...THREE, topicsByName: new Map([['t', { ...plain!, configs, defaults }]]) }
     const changes = Object.entries(values).map(([key, value]) => ({ key, operation: 'set', value }) as const)
     const context = { config: loadConfig({}).config, newTierId: () => '' }
     const plan = planAlterConfig(image, { type: 'topic', name: 't', complete: true, changes }, context)
