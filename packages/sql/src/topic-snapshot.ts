@@ -114,6 +114,11 @@ export class TopicSnapshot implements Disposable {
     return this.#writer.rejectedCount > 0
   }
 
+  /** Whether a key has a schema, so that a later record of it may be in another partition. */
+  get hasMovableKeys(): boolean {
+    return this.#writer.keyForms.forms.length > 0
+  }
+
   /** Whether the snapshot can stand in for a scan of these columns. A scan of more columns may have rejected more records. */
   serves(projection: Projection): boolean {
     return covers(this.#projection, projection) && (!this.hasRejections || covers(projection, this.#projection))
@@ -186,8 +191,7 @@ export class TopicSnapshot implements Disposable {
       arg_max(ifnull(${keyBytes}, ${key}), ${offset}) as bytes from ${this.#file()} where ${key} is not null
       group by ${partition}, ${keyValue}, if(${keyValue} is null, ${key}, null), if(${keyValue} is null, ${keyBytes}, null)`
     const newest = `first(bytes) over (partition by ${keyValue} order by ms desc, ${partition} desc)`
-    const unlessMoved =
-      this.#writer.keyForms.forms.length === 0 ? '' : ` qualify ${keyValue} is null or bytes = ${newest}`
+    const unlessMoved = this.hasMovableKeys ? ` qualify ${keyValue} is null or bytes = ${newest}` : ''
     return `(${partition}, ${offset}) in (select ${partition}, place from (${lasts})${unlessMoved})`
   }
 

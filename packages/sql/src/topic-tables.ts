@@ -212,7 +212,8 @@ export class TopicTables {
     this.#snapshots.set(key, { content: contentOf(plan), snapshot })
     if (!snapshot.serves(projection)) return await this.#snapshotFor(reference, reading)
     const isPartial = !isFull && needs?.inference === 'sample'
-    if (!isPartial || narrowing!.columns.every((name) => snapshot.hasColumn(name)))
+    const mayLackNewer = view === 'latest' && !isFull && extent.ranges.length > 1 && snapshot.hasMovableKeys
+    if (!mayLackNewer && (!isPartial || narrowing!.columns.every((name) => snapshot.hasColumn(name))))
       return { snapshot, isPartial, isFull }
     return await this.#snapshotFor(reference, { ...reading, narrowing: null })
   }

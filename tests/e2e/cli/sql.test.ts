@@ -622,6 +622,7 @@ test('the latest-value view compares keys by value, also if a new schema has mov
     ]
     await fill(topic, records, 2)
     assert.deepEqual(await csv(`select n from latest.${topic} order by n`), ['n', '4', '10'])
+    assert.deepEqual(await csv(`select n from latest.${topic} where _partition = 1`), ['n', '4'])
   }
   await producer.send('moved', { key: avro('long', 'renamed')(1), value: '{"n":1}' })
   assert.match((await csv('select n from latest.moved'))[0]!, /different forms .*\(id number\) and \(renamed number\)/)
