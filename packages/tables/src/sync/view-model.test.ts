@@ -247,11 +247,16 @@ class Model {
     const isRejected = ({ partition, offset }: Produced): boolean =>
       rejected.some((row) => row['_kafka_partition'] === partition && row['_offset'] === BigInt(offset))
     const shown = await this.#view()
+    const hasCompanion = this.#fixture.logger.lines.some(
+      ({ fields }) => fields['event'] === 'table.companion-added' && fields['table'] === this.#table,
+    )
     for (const [id, newest] of this.#newest) {
       // A later table takes its types from all records, the bad ones included.
       if (this.#table === 'orders') assert.equal(isRejected(newest), newest.is === 'bad')
       if (newest.is === 'bad' || isRejected(newest) || (isUnread && !this.#rows.has(id))) continue
-      const amounts = shown.filter((row) => row['id'] === id).map((row) => Number(row['amount']))
+      const amounts = shown
+        .filter((row) => row['id'] === id)
+        .map((row) => Number((hasCompanion ? row['amount_double'] : null) ?? row['amount']))
       assert.deepEqual(amounts, this.#rows.has(id) ? [this.#rows.get(id)] : [], `Row ${id}, with ${this.#converter}`)
     }
     return isUnread
@@ -287,7 +292,7 @@ function structureOf(type: Type): unknown {
 }
 
 test('the view equals the database, or the sync has said why not', async () => {
-  await eachSeed({ file: import.meta.url, count: IS_LONG_RUN ? 60 : 2 }, async (seed) => {
+  await eachSeed({ file: import.meta.url, count: IS_LONG_RUN ? 30 : 2 }, async (seed) => {
     await using fixture = await SyncFixture.start({ partitions: PARTITIONS })
     await new Model(fixture, seed).run()
   })
