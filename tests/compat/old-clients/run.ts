@@ -65,6 +65,8 @@ async function failedSteps(old: OldClient, { client, bootstrap }: { client: Clie
     'the topic is created',
     async () => (await createTopics(client, [{ name: topic, partitions: 1, replicationFactor: 1 }]))[0]!.error === null,
   )
+  // Kafka publishes a new topic a moment after its creation, and some clients do not retry.
+  await client.metadata.find(topic, { timeoutMs: STEP_MS_MAX, autoCreate: false })
   const failed = (await step('admin')).exitCode === 0 ? [] : ['administer']
   if (old.onlyAdministers) return failed
   await step('produce')
