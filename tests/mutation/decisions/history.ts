@@ -48,7 +48,14 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   {
     path: `${HISTORY}/recovery-plan.ts`,
     decides: ['elected', 'fenced'],
-    functions: ['planRecovery', 'mayHaveDiverged', 'isOfAbandonedHistory', 'recoveredDocuments', 'restarted'],
+    functions: [
+      'planRecovery',
+      'mayHaveDiverged',
+      'isOfAbandonedHistory',
+      'recoveredDocuments',
+      'restarted',
+      'outlookOf',
+    ],
     equivalent: [
       ['leaderEpoch > LEADER_EPOCH_MAX → leaderEpoch >= LEADER_EPOCH_MAX', 'The epoch is even, and the limit is odd'],
     ],

@@ -27,6 +27,8 @@ export interface RecoverOptions {
 /** Running brokers need about 15 seconds to notice that the store was replaced. */
 const WAIT_MS = 30_000
 
+const NAMED_MAX = 20
+
 const NOT_ON_HOLD =
   'The cluster is not on hold, so there is nothing to recover. If you have restored the disks of all brokers, add --force.\n'
 
@@ -66,10 +68,33 @@ export async function recoverCluster(context: CommandContext, url: string, optio
   if (options.json === true)
     return await print(context, json({ recovered: execute && summary !== null, plan: summary }))
   if (summary === null) return await print(context, NOT_ON_HOLD)
+  const resumed =
+    summary.needingDecision.length === 0
+      ? 'The brokers resume by themselves, and clients need no restart.'
+      : 'The other partitions resume by themselves.'
   const outcome = execute
-    ? `The cluster continues in timeline ${summary.timeline}. The brokers resume by themselves, and clients need no restart.`
+    ? `The cluster continues in timeline ${summary.timeline}. ${resumed}`
     : 'Nothing was changed. To recover, run the command again with --execute.'
-  await print(context, `${execute ? '' : typoWarning(summary, names)}${planText(summary, names)}\n${outcome}\n`)
+  await print(
+    context,
+    `${execute ? '' : typoWarning(summary, names)}${planText(summary, names)}\n${lossText(summary)}${outcome}\n`,
+  )
+}
+
+export function lossText({
+  source,
+  fromLastBackup,
+  needingDecision,
+}: Pick<RecoverySummary, 'source' | 'fromLastBackup' | 'needingDecision'>): string {
+  const named = (partitions: readonly string[]): string =>
+    `${partitions.slice(0, NAMED_MAX).join(', ')}${partitions.length > NAMED_MAX ? ', … (--json lists all)' : ''}`
+  const continued =
+    `${countOf(fromLastBackup.length, 'partition')} will continue from the last backup, that of broker ${source}, ` +
+    `without any later records: ${named(fromLastBackup)}\n\n`
+  const leaderless =
+    `${countOf(needingDecision.length, 'partition')} will have no leader, because no in-sync replica has its current disk: ${named(needingDecision)}\n` +
+    'After the recovery, start a broker on a newer disk, or accept the loss of the newer records: ottla cluster elect-leaders --unclean\n\n'
+  return (fromLastBackup.length === 0 ? '' : continued) + (needingDecision.length === 0 ? '' : leaderless)
 }
 
 export function typoWarning(
@@ -93,7 +118,7 @@ function locationOf(url: string): ExternalLocation {
 }
 
 function planText(
-  { clusterId, reason, source, store, brokers, counts, timeline, leaderEpochMin }: RecoverySummary,
+  { clusterId, reason, source, store, brokers, restored, counts, timeline, leaderEpochMin }: RecoverySummary,
   { product }: StoreNames,
 ): string {
   const positionText = (position: RecoverySummary['store']): string =>
@@ -111,6 +136,10 @@ function planText(
     ['continue from', `${source === null ? product : `the copy of broker ${source}`}: ${contents.join(', ')}`],
     ['new timeline', `${timeline}, with leader epochs from ${leaderEpochMin}`],
   ])
-  const rows = brokers.map(({ id, position, state }) => [id, positionText(position), STATES[state]])
+  const rows = brokers.map(({ id, position, state }) => [
+    id,
+    positionText(position),
+    state === 'ready' && restored.includes(id) ? 'ready, on a disk that is older than the metadata' : STATES[state],
+  ])
   return `${head}\n${table(['BROKER', 'COPY', 'STATE'], rows)}`
 }

@@ -2,7 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   applyToHistory,
+  brokerDataKey,
   encodeAcl,
+  encodeBrokerData,
   encodeCluster,
   encodeController,
   encodePartitions,
@@ -23,7 +25,7 @@ import {
   partition,
 } from '../../testing/metadata-copies.ts'
 import type { Copy } from './metadata-copy.ts'
-import { isOfAbandonedHistory, mayHaveDiverged, planRecovery, recoveredDocuments } from './recovery-plan.ts'
+import { isOfAbandonedHistory, mayHaveDiverged, outlookOf, planRecovery, recoveredDocuments } from './recovery-plan.ts'
 
 const EPOCHS = 1_048_576
 
@@ -139,7 +141,7 @@ for (const [rule, given, chosen] of PLANS) {
     const input = inputOf(given)
     if (chosen === null) return assert.equal(planRecovery(input), null)
     const source = chosen.sourceId === null ? input.store : input.reports.get(chosen.sourceId)!
-    const defaults = { timeline: 1, awaited: [], stale: [] }
+    const defaults = { timeline: 1, awaited: [], stale: [], restored: [], isRollingBackup: false }
     assert.deepEqual(planRecovery(input), { ...defaults, ...chosen, source, image: imageOf(source.snapshot) })
   })
 }
@@ -279,3 +281,37 @@ test('recovered brokers are fenced, and brokers and topics keep the revisions th
   const [{ fenced, epoch }, { createdRevision, partitions }] = [brokers.get(1)!, topicsById.get(ORDERS_ID)!]
   assert.deepEqual([fenced, epoch, createdRevision, partitions.length], [true, DOCUMENT_REVISION, DOCUMENT_REVISION, 2])
 })
+
+/** Broker 3 has the newest copy, in which every broker has this generation, and the epoch DOCUMENT_REVISION. */
+const GENERATION = DOCUMENT_REVISION + 5
+const [BACKUP, SNAPSHOT, CURRENT] = [DOCUMENT_REVISION - 1, DOCUMENT_REVISION, GENERATION]
+const WITHOUT_3 = { isr: [1, 2] }
+
+const OUTLOOKS: [rule: string, revisions: number[], partition: Partial<PartitionImage>, outlook: string][] = [
+  ['all other disks are earlier backups', [BACKUP, BACKUP], WITHOUT_3, 'last-backup'],
+  ['the last backup is in the ISR', [BACKUP, BACKUP], {}, 'resumes'],
+  ['an in-sync replica has its current disk', [BACKUP, CURRENT], WITHOUT_3, 'resumes'],
+  ['the last backup has no replica', [BACKUP, BACKUP], { replicas: [1, 2], isr: [1, 2] }, 'needs-decision'],
+  ['only its in-sync replica was restored', [BACKUP, CURRENT], { isr: [1] }, 'needs-decision'],
+  ['a disk has the last registration of its broker', [BACKUP, SNAPSHOT], WITHOUT_3, 'needs-decision'],
+  ['it had no candidate before', [BACKUP, BACKUP], { isr: [], leader: NO_LEADER }, 'needs-decision'],
+  ['its in-sync replica is given up', [BACKUP], { isr: [2], leader: 2 }, 'needs-decision'],
+]
+
+for (const [rule, revisions, fields, outlook] of OUTLOOKS) {
+  test(`the outlook of a partition is "${outlook}" if ${rule}`, () => {
+    const data = encodeBrokerData({ generation: GENERATION, directories: new Map(), missing: new Map() })
+    const others = Object.fromEntries([1, 2, 3].map((id) => [brokerDataKey(id), data]))
+    const older = Object.fromEntries(revisions.map((revision, i) => [i + 1, copyAfter('a', { revision })]))
+    const reports = { ...older, 3: copyAfter('a a', { others, partitions: [fields] }) }
+    const plan = planRecovery(inputOf({ reports, without: revisions.length === 1 ? [2] : [] }))!
+    assert.equal(outlookOf(partition(fields), plan), outlook)
+    const entries = Array.from(recoveredDocuments(plan, 'new').documents, ([key, value]) => ({
+      key,
+      value,
+      revision: 1,
+    }))
+    const { damagedReplica } = imageOf({ revision: 1, entries }).topicsById.get(ORDERS_ID)!.partitions[0]!
+    assert.equal(damagedReplica, outlook === 'last-backup' ? 3 : undefined)
+  })
+}

@@ -62,6 +62,13 @@ export interface RecoveryPlan {
   readonly awaited: readonly number[]
   /** The brokers that were given up, or that have run on restored metadata. Their logs may lack records. */
   readonly stale: readonly number[]
+  /** The brokers whose disks are older than the metadata, so that they cannot lead before they have caught up. */
+  readonly restored: readonly number[]
+  /**
+   * Whether the disks were backed up one after the other: the source's is the last, and the metadata shows that every other broker has been
+   * restarted since its own backup. No disk can then have the records that were written after the source had stopped.
+   */
+  readonly isRollingBackup: boolean
 }
 
 /** Returns null if neither the store nor any report has metadata. Throws RecoveryError. */
@@ -86,7 +93,14 @@ export function planRecovery({ store, reports, without }: RecoveryInput): Recove
   const all = [store, ...reported.map(({ copy }) => copy)]
   // A registration without listeners has only reserved a broker id.
   const registered = [...image.brokers.values()].filter(({ listeners }) => listeners.length > 0).map(({ id }) => id)
+  const restored = copies.filter(({ id, copy }) => (image.brokerData.get(id)?.generation ?? 0) > copy.snapshot.revision)
+  // A broker stores its registration before it acts, so not even a crash leaves the current disk without it.
+  const isBackup = (id: number): boolean =>
+    restored.some((one) => one.id === id && image.brokers.get(id)!.epoch > one.copy.snapshot.revision)
   return {
+    restored: restored.map(({ id }) => id),
+    isRollingBackup:
+      newest !== undefined && restored.length > 0 && registered.every((id) => id === newest.id || isBackup(id)),
     sourceId: newest?.id ?? null,
     source,
     image,
@@ -167,7 +181,8 @@ export function recoveredDocuments(plan: RecoveryPlan, termId: Uuid): RecoveredD
  * Returns the partition without a leader, in a leader epoch that no earlier timeline has used. A stale replica remains a candidate only if
  * there is no other.
  */
-function restarted(partition: PartitionImage, { timeline, stale }: RecoveryPlan): PartitionImage {
+function restarted(partition: PartitionImage, plan: RecoveryPlan): PartitionImage {
+  const { timeline, stale } = plan
   // The epochs of an imported log may already be above those of the timeline.
   const leaderEpoch = Math.max(timeline, Math.floor(partition.leaderEpoch / TIMELINE_EPOCHS) + 1) * TIMELINE_EPOCHS
   assert(leaderEpoch > partition.leaderEpoch, 'A recovery must not reuse a leader epoch')
@@ -177,13 +192,28 @@ function restarted(partition: PartitionImage, { timeline, stale }: RecoveryPlan)
   const trusted = (ids: readonly number[] = []) => ids.filter((id) => !hasOthers || !stale.includes(id))
   const { elr: _, lastKnownElr: __, ...rest } = partition
   const [elr, lastKnownElr] = [trusted(partition.elr), trusted(partition.lastKnownElr)]
+  const leaderless = { ...rest, leader: NO_LEADER, leaderEpoch, partitionEpoch: partition.partitionEpoch + 1 }
+  // Like a damaged log, the last backup has a prefix of the committed records. The controller elects it, or a longer log.
+  if (outlookOf(partition, plan) === 'last-backup') return { ...leaderless, isr: [], damagedReplica: plan.sourceId! }
   return {
-    ...rest,
+    ...leaderless,
     isr: trusted(partition.isr),
-    leader: NO_LEADER,
-    leaderEpoch,
-    partitionEpoch: partition.partitionEpoch + 1,
     ...(elr.length > 0 && { elr }),
     ...(lastKnownElr.length > 0 && { lastKnownElr }),
   }
+}
+
+/**
+ * - `resumes`: a candidate has its current disk, or no replica is left to choose from;
+ * - `last-backup`: it continues from the last backup of a rolling backup, without the records that were written after that;
+ * - `needs-decision`: it stays without a leader until an operator supplies a newer disk, or accepts the loss.
+ */
+export function outlookOf(partition: PartitionImage, plan: RecoveryPlan): 'resumes' | 'last-backup' | 'needs-decision' {
+  const { restored, stale, sourceId, isRollingBackup } = plan
+  const hasCandidate = possibleLeaders(partition).some((id) => !restored.includes(id) && !stale.includes(id))
+  if (hasCandidate || partition.damagedReplica !== undefined || partition.replicas.every((id) => stale.includes(id)))
+    return 'resumes'
+  // A partition that had no candidate before the backup was already waiting for an operator.
+  const isLossOfBackup = isRollingBackup && possibleLeaders(partition).length > 0
+  return isLossOfBackup && partition.replicas.includes(sourceId!) ? 'last-backup' : 'needs-decision'
 }

@@ -43,6 +43,9 @@ const SUMMARY = {
     { id: 3, state: 'ready', position: null },
   ],
   counts: { topics: 1, partitions: 2, users: 0, acls: 0 },
+  restored: [],
+  fromLastBackup: [],
+  needingDecision: [],
 }
 
 function sessionsOf(...ids: number[]): Documents {

@@ -25,6 +25,7 @@ import { splitChangeSet } from '../controller/plan.ts'
 import { placeHold, readHistory, reportsIn } from './hold.ts'
 import { type Copy, copyOf } from './metadata-copy.ts'
 import {
+  outlookOf,
   planRecovery,
   RecoveryError,
   type RecoveryInput,
@@ -69,6 +70,11 @@ export interface RecoverySummary {
   readonly store: PositionSummary | null
   readonly brokers: readonly BrokerSummary[]
   readonly counts: { readonly [kind in 'topics' | 'partitions' | 'users' | 'acls']: number }
+  /** The brokers whose disks are older than the metadata. */
+  readonly restored: readonly number[]
+  /** The partitions, as `TOPIC-INDEX`, that continue from the source's backup, and those that will have no leader. */
+  readonly fromLastBackup: readonly string[]
+  readonly needingDecision: readonly string[]
 }
 
 export interface PositionSummary {
@@ -209,6 +215,10 @@ function summaryOf({ store, reports, without, plan }: Survey): RecoverySummary {
     return isReady ? 'ready' : 'missing'
   }
   const ids = [...new Set([...plan.awaited, ...without, ...reports.keys()])].toSorted((a, b) => a - b)
+  const partitionsWith = (outlook: ReturnType<typeof outlookOf>): string[] =>
+    [...image.topicsById.values()].flatMap(({ name, partitions }) =>
+      partitions.filter((one) => outlookOf(one, plan) === outlook).map(({ index }) => `${name}-${index}`),
+    )
   return {
     clusterId: image.clusterId,
     reason: store.history.hold?.reason ?? null,
@@ -223,6 +233,9 @@ function summaryOf({ store, reports, without, plan }: Survey): RecoverySummary {
       users: new Set(image.scramUsers.values().map(({ user }) => user)).size,
       acls: image.acls.size,
     },
+    restored: plan.restored,
+    fromLastBackup: partitionsWith('last-backup'),
+    needingDecision: partitionsWith('needs-decision'),
   }
 }
 
