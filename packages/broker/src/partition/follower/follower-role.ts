@@ -220,7 +220,7 @@ export class FollowerRole implements FollowingLog {
         isForeign
           ? "A replica's files were copied from another cluster, and contain records that the leader does not have. Discarding them and replicating from the leader. To import a log, copy it to a partition with a single replica"
           : "A replica cannot resume replication at its log end offset; truncating the log and fetching from the leader's log start offset. No action is needed",
-        startOffset,
+        { offset: startOffset, level: isLacked ? 'warn' : 'info' },
       )
       // A start offset above the leader's may predate an unclean election.
       const { storage } = this.#host
@@ -345,9 +345,9 @@ export class FollowerRole implements FollowingLog {
     }
   }
 
-  #logRestart(message: string, offset: number): void {
+  #logRestart(message: string, { offset, level }: { offset: number; level: 'info' | 'warn' }): void {
     const { topicName: topic, index, log, logger, highWatermark } = this.#host
-    logger.warn(message, {
+    logger[level](message, {
       event: 'replica.restarted',
       topic,
       partition: index,

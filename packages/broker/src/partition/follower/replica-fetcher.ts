@@ -370,7 +370,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     const { topicName: topic, index, leaderEpoch } = partition
     const fields = { topic, partition: index, leaderEpoch, leader: this.#options.leaderId, error: name }
     if (outcome === 'out of range') {
-      this.#options.logger.warn(
+      this.#options.logger.info(
         "The fetch offset of this replica is out of range on the leader; truncating the log, or refetching from the leader's log start offset",
         { event: 'replica.offset-out-of-range', ...fields },
       )

@@ -279,7 +279,7 @@ test('a scan yields to the event loop after ten milliseconds', async () => {
   assert.deepEqual(steps, [9, 1, 'yield', 0, 10, 'yield', 2])
 })
 
-test('tombstones that are retained briefly while all replicas are in sync cause no warning', async () => {
+test('tombstones that are retained briefly while all replicas are in sync are not logged', async () => {
   const fixture = new Fixture()
   await fixture.open([topic('t', KEEPING)])
   await fixture.write('t', ['a='])
@@ -288,7 +288,14 @@ test('tombstones that are retained briefly while all replicas are in sync cause 
   fixture.publish([replicated([1, 2], 1)])
   await fixture.time.run(2000)
   await fixture.until(fixture.cleaner.clean())
-  assert.deepEqual([await fixture.keys('t'), fixture.cleaner.runs.value, fixture.events('warn')], [['a', 'b'], 2, []])
+  assert.deepEqual(
+    [
+      await fixture.keys('t'),
+      fixture.cleaner.runs.value,
+      fixture.events('info').includes('cleaner.tombstones-retained'),
+    ],
+    [['a', 'b'], 2, false],
+  )
 })
 
 test('the first of equally dirty logs is compacted first, and its progress is durable when the round ends', async () => {
@@ -327,7 +334,10 @@ test('only the first partition that retains tombstones for an out-of-sync replic
   await fixture.round()
   fixture.publish(topics([1, 2], 1))
   await fixture.time.run(2000)
-  const counts = () => [fixture.cleaner.keepingDeletionsCount, fixture.events('warn').length]
+  const counts = () => [
+    fixture.cleaner.keepingDeletionsCount,
+    fixture.events('info').filter((event) => event === 'cleaner.tombstones-retained').length,
+  ]
   for (const [name, expected] of [
     ['none', [0, 0]],
     ['first', [1, 1]],
@@ -475,7 +485,7 @@ test('removes an expired tombstone only while all replicas are in sync, includin
   await fixture.round()
   assert.deepEqual(await fixture.keys('t'), ['a', 'b'])
   assert.equal(fixture.cleaner.keepingDeletionsCount, 1)
-  assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'warn' && String(fields['replicas']) === '2'))
+  assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'info' && String(fields['replicas']) === '2'))
   await fixture.write('t', ['c=1'])
   fixture.publish([replicated([1, 2], 2)])
   await fixture.round()

@@ -312,8 +312,8 @@ export class LogCleaner implements AsyncDisposable {
     }
     const { topicName: topic, index } = partition
     if (!this.#keeping.values().some((one) => outOfSync(one).length > 0)) {
-      this.#options.logger.warn(
-        'Compacted partitions are growing because they retain tombstones for out-of-sync replicas. Restart the lagging brokers, or reassign their replicas',
+      this.#options.logger.info(
+        'Compacted partitions retain tombstones, and so grow, until their out-of-sync replicas have caught up or are reassigned',
         { event: 'cleaner.tombstones-retained', topic, partition: index, deletions, replicas },
       )
     }
