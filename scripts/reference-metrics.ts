@@ -3,7 +3,13 @@
 import type { MetricDefinition } from '@ottla/base/metrics'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { DEPRECATED_METRIC_NAMES, METRIC_SECTIONS } from '@ottla/broker/testing/reference.ts'
-import { BALANCER_METRICS, HOST_METRICS, SERVICES, type ServiceEntry } from '@ottla/server/testing/reference.ts'
+import {
+  BALANCER_METRICS,
+  HEALTH_METRICS,
+  HOST_METRICS,
+  SERVICES,
+  type ServiceEntry,
+} from '@ottla/server/testing/reference.ts'
 import { ServiceRuntime } from '@ottla/service/runtime'
 import { TABLE_METRICS } from '@ottla/tables'
 import { code, page, plain, table } from './reference-markdown.ts'
@@ -25,6 +31,9 @@ corresponding metrics of Kafka. See [monitoring](../operate/monitoring.md) for d
       ...('about' in section ? [section.about] : []),
       metricTable(section.metrics),
     ]),
+    '## Health',
+    'The [problems](problems.md) that `ottla top` shows. A broker of `ottla start` reports those of its groups, and the controller those of the cluster.',
+    metricTable(Object.entries(HEALTH_METRICS)),
     '## Services',
     'Reported after the first request to the service, and by `ottla serve`.',
     metricTable(ofServices),

@@ -32,13 +32,15 @@ tests:
             exp_annotations:
               summary: Broker a is unreachable
               action: Check the broker's log, and restart the broker. Other replicas serve its partitions in the meantime.
+              runbook: docs/reference/problems.md#a-broker-is-down-or-unreachable
       - eval_time: 3m
         alertname: OttlaLeaderless
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: "5 partitions are offline: they have no leader"
+              summary: "Partitions are offline: they have no leader"
               action: Start the brokers that host their replicas. If they are running, check their logs for stale or missing data. The console lists the partitions.
+              runbook: docs/operate/troubleshooting.md#offline-partitions-and-unclean-leader-election
   - name: a broker that is down is reported, although its host responds
     interval: 15s
     input_series:
@@ -52,25 +54,55 @@ tests:
             exp_annotations:
               summary: Broker 1001 on a is unreachable
               action: Check the broker's log, and restart the broker. Other replicas serve its partitions in the meantime.
-  - name: a group that stands still is stuck, and one that works is not
-    interval: 15s
+              runbook: docs/reference/problems.md#a-broker-is-down-or-unreachable
+  - name: a stuck group alerts although its coordinator keeps moving, and an expired group or a dead job does not
+    interval: 1m
     input_series:
-      - { series: 'kafka_consumergroup_current_offset{consumergroup="still",topic="t",partition="0"}', values: '7x60' }
-      - { series: 'kafka_consumergroup_lag{consumergroup="still",topic="t",partition="0"}', values: '3x60' }
-      - { series: 'kafka_consumergroup_current_offset{consumergroup="works",topic="t",partition="0"}', values: '7+5x60' }
-      - { series: 'kafka_consumergroup_lag{consumergroup="works",topic="t",partition="0"}', values: '300x60' }
-      - { series: 'kafka_consumergroup_current_offset{consumergroup="idle",topic="t",partition="0"}', values: '7x60' }
-      - { series: 'kafka_consumergroup_lag{consumergroup="idle",topic="t",partition="0"}', values: '0x60' }
-      - { series: 'kafka_consumergroup_current_offset{consumergroup="mails.retry-dead",topic="t",partition="0"}', values: '7x60' }
-      - { series: 'kafka_consumergroup_lag{consumergroup="mails.retry-dead",topic="t",partition="0"}', values: '3x60' }
+      - { series: 'ottla_group_stuck{instance="a",consumergroup="still",topic="t",partition="0"}', values: '1 1 stale _ _ _ 1 1' }
+      - { series: 'ottla_group_stuck{instance="b",consumergroup="still",topic="t",partition="0"}', values: '_ _ _ 1 1 stale' }
+      - { series: 'ottla_group_stuck{instance="a",consumergroup="expired",topic="t",partition="0"}', values: '1 1 stale' }
+      - { series: 'ottla_group_lag_seconds{instance="a",consumergroup="still"}', values: '960 1020 stale _ _ _ 1320 1380' }
+      - { series: 'ottla_group_lag_seconds{instance="b",consumergroup="still"}', values: '_ _ _ 1140 1200 stale' }
+      - { series: 'ottla_group_lag_seconds{instance="a",consumergroup="mails.retry-dead"}', values: '960+60x8' }
     alert_rule_test:
-      - eval_time: 12m
+      - eval_time: 6m
         alertname: OttlaGroupStuck
         exp_alerts:
           - exp_labels: { severity: ticket, consumergroup: still, topic: t, partition: '0' }
             exp_annotations:
               summary: Group still makes no progress in t, partition 0
               action: Check the consumers' logs. A record may be failing repeatedly.
+              runbook: docs/operate/troubleshooting.md#consumer-lag
+      - eval_time: 6m
+        alertname: OttlaGroupVeryLate
+        exp_alerts:
+          - exp_labels: { severity: page, consumergroup: still }
+            exp_annotations:
+              summary: Group still lags by 22m 0s
+              action: Add consumers to the group, or find out why its consumers are slow.
+              runbook: docs/operate/troubleshooting.md#consumer-lag
+  - name: an outage of the metadata store, an expiry, a stall, a lost partition and a failed judgement fire one alert each
+    interval: 1m
+    input_series:
+      - { series: 'ottla_background_task_failures{instance="a",task="metadata-store"}', values: '1x20' }
+      - { series: 'ottla_background_task_failures{instance="b",task="metadata-store"}', values: '1x20' }
+      - { series: 'ottla_background_task_failures{instance="a",task="log-deletion"}', values: '1x20' }
+      - { series: 'ottla_active_controller{instance="a"}', values: '0x20' }
+      - { series: 'ottla_background_task_failures{instance="c",task="certificate-expiry"}', values: '1x20' }
+      - { series: 'ottla_background_task_failures{instance="c",task="process-stall"}', values: '1 0 1 0 1 0 1 0 1 0 1 0 1' }
+      - { series: 'ottla_background_task_failures{instance="d",task="process-stall"}', values: '0x8 1 0x10' }
+      - { series: 'ottla_leaderless_partitions{instance="c"}', values: '0x20' }
+      - { series: 'ottla_problem{instance="c",kind="no-leader"}', values: '1x20' }
+      - { series: 'ottla_health_unknown{instance="c",part="groups"}', values: '3x20' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="OttlaMetadataStoreDown"}', value: 1 }
+          - { labels: '{alertname="OttlaCertificateExpiresNow"}', value: 1 }
+          - { labels: '{alertname="OttlaBrokerStalled"}', value: 1 }
+          - { labels: '{alertname="OttlaLeaderless"}', value: 1 }
+          - { labels: '{alertname="OttlaHealthUnknown"}', value: 1 }
   - name: a hold fires one alert for the whole cluster
     interval: 15s
     input_series:
@@ -85,6 +117,7 @@ tests:
             exp_annotations:
               summary: The cluster is on hold, because the metadata in etcd or PostgreSQL is lost or older than a broker's disk
               action: Check metadata.store for a typo. If there is none, start all brokers, and run "ottla cluster recover".
+              runbook: docs/operate/recover-metadata.md
   - name: a background task that keeps failing fires an alert, and a brief failure does not
     interval: 15s
     input_series:
@@ -98,6 +131,7 @@ tests:
             exp_annotations:
               summary: The background task link is failing on b1
               action: See the error in "ottla top" or in the console.
+              runbook: docs/operate/monitoring.md#background-tasks
   - name: a single backfill of expired records fires one alert
     interval: 15s
     input_series:
@@ -111,6 +145,7 @@ tests:
             exp_annotations:
               summary: Records that are older than their topic's retention have arrived on b1
               action: See the topic in "ottla top" or in the console. Set its retention.time.basis=append, and produce any deleted records again.
+              runbook: docs/operate/storage.md#backfills
       - eval_time: 10m
         alertname: OttlaBackgroundTaskFailing
         exp_alerts: []
@@ -128,6 +163,7 @@ tests:
             exp_annotations:
               summary: The mirror topic orders has stopped in 2 partitions
               action: See "ottla link describe old".
+              runbook: docs/operate/migration.md
       - eval_time: 6m
         alertname: OttlaMirrorLate
         exp_alerts:
@@ -135,6 +171,7 @@ tests:
             exp_annotations:
               summary: The mirror topic bills lags by 10m 0s
               action: Check the network connection to the source cluster, and whether a broker in this cluster is overloaded.
+              runbook: docs/operate/migration.md
   - name: a program that cannot log in is told, and a few wrong passwords are not
     interval: 15s
     input_series:
@@ -149,6 +186,7 @@ tests:
             exp_annotations:
               summary: "a had 100 failed authentications in 5 minutes"
               action: The broker's log lists the users and addresses. A client has a wrong password or certificate, or an attacker is guessing passwords.
+              runbook: docs/operate/security.md#troubleshoot-connection-errors
   - name: truncated records alert until their copy is removed, unless the topic allows unclean elections
     interval: 15s
     input_series:
@@ -162,6 +200,7 @@ tests:
             exp_annotations:
               summary: a has truncated committed records that their leader lacks, and has saved a copy
               action: The broker's log lists the saved files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/operate/troubleshooting.md.
+              runbook: docs/operate/troubleshooting.md#a-replica-has-truncated-committed-records
       - eval_time: 5m
         alertname: OttlaCommittedRecordsTruncated
   - name: a clock in doubt fires its own alert
@@ -176,6 +215,7 @@ tests:
             exp_annotations:
               summary: a doubts its clock, which has jumped or disagrees with the other brokers
               action: Correct a wrong clock within an hour. After a downtime, wait for that hour, or run "ottla broker trust-clock". See "Wrong clocks" in docs/operate/storage.md.
+              runbook: docs/operate/storage.md#wrong-clocks
       - eval_time: 10m
         alertname: OttlaBackgroundTaskFailing
         exp_alerts: []
@@ -199,10 +239,12 @@ tests:
             exp_annotations:
               summary: "a is near its limit: its event loop delay is 128 ms"
               action: &more-brokers A broker uses one core. If its host has idle cores, run more brokers on the host (docs/operate/hosts.md), and otherwise add a host. If "ottla top" shows other brokers as idle, run "ottla cluster balance" first.
+              runbook: docs/operate/monitoring.md#how-busy-a-broker-is
           - exp_labels: { severity: ticket, instance: b, broker: "1002" }
             exp_annotations:
               summary: "Broker 1002 on b is near its limit: its event loop delay is 128 ms"
               action: *more-brokers
+              runbook: docs/operate/monitoring.md#how-busy-a-broker-is
   - name: a balancer that is blocked for ten minutes raises a ticket
     interval: 1m
     input_series:
@@ -218,3 +260,4 @@ tests:
             exp_annotations:
               summary: The balancer cannot restore the replicas of a failed broker, relieve a disk, or reach the cluster
               action: Run "ottla cluster balancer" for the reason and the remedy.
+              runbook: docs/operate/balancer.md

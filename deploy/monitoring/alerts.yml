@@ -1,5 +1,6 @@
 # Alert rules for Prometheus. They expect a job named "ottla" that scrapes /metrics on every broker.
 # Severity "page" requires immediate action, and "ticket" requires action within a day.
+# The annotation "runbook" is the section of the manual that has the remedy.
 groups:
   - name: ottla
     rules:
@@ -10,19 +11,39 @@ groups:
         annotations:
           summary: Broker {{ with $labels.broker }}{{ . }} on {{ end }}{{ $labels.instance }} is unreachable
           action: Check the broker's log, and restart the broker. Other replicas serve its partitions in the meantime.
+          runbook: docs/reference/problems.md#a-broker-is-down-or-unreachable
+      - alert: OttlaBrokerUnreachable
+        expr: max by (job, subject) (ottla_problem{kind=~"brokers-missing|brokers-silent|broker-unreadable"}) unless on (job) (up{job="ottla"} == 0 or ottla_host_broker_up == 0)
+        for: 3m
+        labels: { severity: page }
+        annotations:
+          summary: "The cluster cannot reach or query {{ $labels.subject }}"
+          action: Run "ottla top" for the reason. Check its certificate, its advertised.listeners and its log.
+          runbook: docs/reference/problems.md#a-broker-is-down-or-unreachable
+      - alert: OttlaMetadataStoreDown
+        expr: count by (job) (ottla_background_task_failures{task="metadata-store"} > 0)
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $value }} brokers cannot reach the metadata store"
+          action: Check etcd or PostgreSQL, and the network. Meanwhile no leader can fail over, and no topic can be changed.
+          runbook: docs/reference/problems.md#the-metadata-store-is-down
       - alert: OttlaClusterOnHold
         expr: max(ottla_cluster_on_hold) > 0
         labels: { severity: page }
         annotations:
           summary: The cluster is on hold, because the metadata in etcd or PostgreSQL is lost or older than a broker's disk
           action: Check metadata.store for a typo. If there is none, start all brokers, and run "ottla cluster recover".
+          runbook: docs/operate/recover-metadata.md
+      # No running broker counts a partition whose replicas are all down.
       - alert: OttlaLeaderless
-        expr: max(ottla_leaderless_partitions) > 0
+        expr: max(ottla_leaderless_partitions or ottla_problem{kind="no-leader"}) > 0
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "{{ $value }} partitions are offline: they have no leader"
+          summary: "Partitions are offline: they have no leader"
           action: Start the brokers that host their replicas. If they are running, check their logs for stale or missing data. The console lists the partitions.
+          runbook: docs/operate/troubleshooting.md#offline-partitions-and-unclean-leader-election
       - alert: OttlaUnderMinIsr
         expr: ottla_under_min_isr_partitions > 0
         for: 1m
@@ -30,6 +51,7 @@ groups:
         annotations:
           summary: "{{ $value }} partitions are under min ISR, and reject writes with acks=all"
           action: Start the brokers that are down.
+          runbook: docs/operate/troubleshooting.md#under-replicated-partitions
       - alert: OttlaLogFailed
         expr: ottla_offline_partitions > 0
         for: 10s
@@ -37,31 +59,36 @@ groups:
         annotations:
           summary: The logs of {{ $value }} partitions have failed on {{ $labels.instance }}
           action: Repair the disk or free space. The broker reopens the logs automatically within 30 seconds.
+          runbook: docs/operate/storage.md#disk-failures
       - alert: OttlaSyncFailed
         expr: increase(ottla_log_sync_failures_total[5m]) > 0
         labels: { severity: page }
         annotations:
           summary: A disk write has failed on {{ $labels.instance }}
           action: Check the disk. The broker has taken the log offline.
+          runbook: docs/operate/storage.md#disk-failures
       - alert: OttlaControllers
-        expr: sum(ottla_active_controller) != 1
+        expr: sum(ottla_active_controller) != 1 unless on () ottla_background_task_failures{task="metadata-store"} > 0
         for: 1m
         labels: { severity: page }
         annotations:
           summary: There are {{ $value }} active controllers instead of one
           action: Check that the metadata store is healthy, and that all brokers can reach it. Topics cannot be changed meanwhile.
+          runbook: docs/reference/problems.md#the-metadata-store-is-down
       - alert: OttlaUncleanElection
         expr: increase(ottla_unclean_elections_total[5m]) > 0
         labels: { severity: page }
         annotations:
           summary: An unclean leader election has occurred, so acknowledged records may be lost
           action: Find the topics in the controller's log, and send the missing records again.
+          runbook: docs/operate/troubleshooting.md#offline-partitions-and-unclean-leader-election
       - alert: OttlaCommittedRecordsTruncated
         expr: ottla_truncated_records_bytes{reason=~"committed|possibly-committed"} > 0
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} has truncated {{ $labels.reason }} records that their leader lacks, and has saved a copy"
           action: The broker's log lists the saved files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/operate/troubleshooting.md.
+          runbook: docs/operate/troubleshooting.md#a-replica-has-truncated-committed-records
       - alert: OttlaClockInDoubt
         expr: ottla_background_task_failures{task="clock"} > 0
         for: 1m
@@ -69,6 +96,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} doubts its clock, which has jumped or disagrees with the other brokers"
           action: Correct a wrong clock within an hour. After a downtime, wait for that hour, or run "ottla broker trust-clock". See "Wrong clocks" in docs/operate/storage.md.
+          runbook: docs/operate/storage.md#wrong-clocks
       - alert: OttlaUnderReplicated
         expr: ottla_under_replicated_partitions > 0
         for: 5m
@@ -76,6 +104,7 @@ groups:
         annotations:
           summary: "{{ $value }} partitions that {{ $labels.instance }} leads are under-replicated"
           action: Check for brokers that are down or slow.
+          runbook: docs/operate/troubleshooting.md#under-replicated-partitions
       - alert: OttlaJournalFull
         expr: rate(ottla_journal_full_seconds_total[5m]) > 0.05
         for: 5m
@@ -83,12 +112,38 @@ groups:
         annotations:
           summary: Producers wait for space in the journal of {{ $labels.path }} on {{ $labels.instance }}
           action: Use a faster disk or more log directories, or move partitions to other brokers.
+          runbook: docs/reference/problems.md#the-journal-is-full-or-fails
       - alert: OttlaJournalErrors
         expr: increase(ottla_journal_errors_total[5m]) > 0
         labels: { severity: ticket }
         annotations:
           summary: The journal of {{ $labels.path }} on {{ $labels.instance }} cannot be written, so acks=all takes longer
           action: Check the disk and the open file limit. The broker retries automatically.
+          runbook: docs/reference/problems.md#the-journal-is-full-or-fails
+      - alert: OttlaCertificateExpiring
+        expr: ottla_background_task_failures{task="certificate-renewal"} > 0
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} must be renewed"
+          action: Run "ottla top" for the certificate and the date. Replace its file, which needs no restart.
+          runbook: docs/reference/problems.md#a-certificate-expires
+      - alert: OttlaCertificateExpiresNow
+        expr: ottla_background_task_failures{task="certificate-expiry"} > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} is about to expire, or has expired"
+          action: Replace its file now, because new connections fail afterwards. The broker's log names it.
+          runbook: docs/reference/problems.md#a-certificate-expires
+      - alert: OttlaDiskFilling
+        expr: ottla_background_task_failures{task="disk-forecast"} > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "At its present rate, a disk of {{ $labels.instance }} will be full within a day"
+          action: Run "ottla top" for the time that is left. Lower retention.ms, or add disk capacity.
+          runbook: docs/reference/problems.md#a-disk-is-filling
       - alert: OttlaDiskLow
         expr: ottla_disk_free_bytes / ottla_disk_total_bytes < 0.15
         for: 5m
@@ -96,41 +151,64 @@ groups:
         annotations:
           summary: "{{ $labels.path }} of {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
           action: Lower retention.ms, which frees space within 6 minutes, or add disk capacity.
+          runbook: docs/operate/troubleshooting.md#disk-full
       - alert: OttlaDiskFull
         expr: ottla_disk_free_bytes / ottla_disk_total_bytes < 0.05
         for: 5m
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.path }} of {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
-          action: Free space before producers are rejected. docs/operate/troubleshooting.md has the commands.
+          action: Free space before producers are rejected.
+          runbook: docs/operate/troubleshooting.md#disk-full
       - alert: OttlaDiskBelowReserve
         expr: ottla_disk_below_reserve == 1
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.path }} of {{ $labels.instance }} is almost full and rejects producers"
-          action: Free space. Producers are then accepted again automatically. docs/operate/troubleshooting.md has the commands.
-      # The lag of NAME.retry-dead is the number of dead jobs of a queue.
+          action: Free space. Producers are then accepted again automatically.
+          runbook: docs/operate/troubleshooting.md#disk-full
+      # A group's series move with its coordinator, so these rules drop the instance, and bridge the gap of a restart.
       - alert: OttlaGroupStuck
-        expr: changes(kafka_consumergroup_current_offset[5m]) == 0 and min_over_time(kafka_consumergroup_lag{consumergroup!~".*[.]retry-dead"}[5m]) > 0
+        expr: max by (job, consumergroup, topic, partition) (last_over_time(ottla_group_stuck[2m])) > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "Group {{ $labels.consumergroup }} makes no progress in {{ $labels.topic }}, partition {{ $labels.partition }}"
           action: Check the consumers' logs. A record may be failing repeatedly.
+          runbook: docs/operate/troubleshooting.md#consumer-lag
+      # The lag of NAME.retry-dead is the number of dead jobs of a queue.
       - alert: OttlaGroupLate
-        expr: ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"} > 300
+        expr: max by (job, consumergroup) (last_over_time(ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"}[2m])) > 300
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "Group {{ $labels.consumergroup }} lags by {{ $value | humanizeDuration }}"
           action: Add consumers to the group, or find out why its consumers are slow.
+          runbook: docs/operate/troubleshooting.md#consumer-lag
       - alert: OttlaGroupVeryLate
-        expr: ottla_group_lag_seconds > 900
+        expr: max by (job, consumergroup) (last_over_time(ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"}[2m])) > 900
         for: 5m
         labels: { severity: page }
         annotations:
           summary: "Group {{ $labels.consumergroup }} lags by {{ $value | humanizeDuration }}"
           action: Add consumers to the group, or find out why its consumers are slow.
+          runbook: docs/operate/troubleshooting.md#consumer-lag
+      - alert: OttlaGroupAhead
+        expr: max by (job, consumergroup) (last_over_time(ottla_group_verdict{verdict="ahead"}[2m])) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Group {{ $labels.consumergroup }} has committed an offset beyond the end of a partition"
+          action: Stop its consumers, and reset its offsets. Otherwise it may skip records.
+          runbook: docs/operate/troubleshooting.md#reset-consumer-group-offsets
+      - alert: OttlaHealthUnknown
+        expr: max by (job, part) (ottla_health_unknown) > 0
+        for: 10m
+        labels: { severity: page }
+        annotations:
+          summary: "The health of the {{ $labels.part }} cannot be judged, so other alerts may be missing"
+          action: Run "ottla top", and correct what it shows. The event health.unknown in a broker's log has the reason.
+          runbook: docs/reference/problems.md#the-health-is-unknown
       - alert: OttlaLoginsRefused
         expr: increase(ottla_authentications_total{outcome="refused"}[5m]) > 20
         for: 5m
@@ -138,13 +216,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} had {{ $value | humanize }} failed authentications in 5 minutes"
           action: The broker's log lists the users and addresses. A client has a wrong password or certificate, or an attacker is guessing passwords.
+          runbook: docs/operate/security.md#troubleshoot-connection-errors
+      - alert: OttlaBrokerStalled
+        expr: max_over_time(ottla_background_task_failures{task="process-stall"}[3m]) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ with $labels.broker }}Broker {{ . }} on {{ end }}{{ $labels.instance }} keeps stalling, or is starved of CPU"
+          action: Run "ottla top" for the cause. Check the other load on its host, its CPU limit, and swap.
+          runbook: docs/reference/problems.md#a-broker-stalls
       - alert: OttlaBrokerBusy
-        expr: histogram_quantile(0.99, sum by (instance, broker, le) (rate(ottla_event_loop_delay_milliseconds_bucket[5m]))) > 100
+        expr: histogram_quantile(0.99, sum by (instance, broker, le) (rate(ottla_event_loop_delay_milliseconds_bucket[5m]))) > 100 unless on (instance, broker) max_over_time(ottla_background_task_failures{task="process-stall"}[5m]) > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "{{ with $labels.broker }}Broker {{ . }} on {{ end }}{{ $labels.instance }} is near its limit: its event loop delay is {{ $value | humanize }} ms"
           action: A broker uses one core. If its host has idle cores, run more brokers on the host (docs/operate/hosts.md), and otherwise add a host. If "ottla top" shows other brokers as idle, run "ottla cluster balance" first.
+          runbook: docs/operate/monitoring.md#how-busy-a-broker-is
       - alert: OttlaBalancerBlocked
         expr: ottla_balancer_blocked > 0
         for: 10m
@@ -152,19 +240,30 @@ groups:
         annotations:
           summary: The balancer cannot restore the replicas of a failed broker, relieve a disk, or reach the cluster
           action: Run "ottla cluster balancer" for the reason and the remedy.
+          runbook: docs/operate/balancer.md
       - alert: OttlaBackgroundTaskFailing
-        expr: ottla_background_task_failures{task!~"metadata-hold|expired-records|clock"} > 0
+        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|expired-records|clock|certificate-renewal|certificate-expiry|disk-forecast|process-stall|strays"} > 0 unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: The background task {{ $labels.task }} is failing on {{ $labels.instance }}
           action: See the error in "ottla top" or in the console.
+          runbook: docs/operate/monitoring.md#background-tasks
+      - alert: OttlaStrays
+        expr: ottla_background_task_failures{task="strays"} > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has partition directories that no replica uses, and that it will not remove by itself"
+          action: List them with "ottla broker strays", and remove those that you do not need.
+          runbook: docs/reference/problems.md#strays-remain
       - alert: OttlaRecordsExpiredOnArrival
         expr: increase(ottla_log_expired_on_arrival_records_total[15m]) > 0
         labels: { severity: ticket }
         annotations:
           summary: Records that are older than their topic's retention have arrived on {{ $labels.instance }}
           action: See the topic in "ottla top" or in the console. Set its retention.time.basis=append, and produce any deleted records again.
+          runbook: docs/operate/storage.md#backfills
       - alert: OttlaMirrorStopped
         expr: ottla_mirror_failed_partitions > 0
         for: 1m
@@ -172,6 +271,7 @@ groups:
         annotations:
           summary: The mirror topic {{ $labels.topic }} has stopped in {{ $value }} partitions
           action: See "ottla link describe {{ $labels.link }}".
+          runbook: docs/operate/migration.md
       - alert: OttlaMirrorLate
         expr: ottla_mirror_lag_seconds > 300
         for: 5m
@@ -179,3 +279,4 @@ groups:
         annotations:
           summary: The mirror topic {{ $labels.topic }} lags by {{ $value | humanizeDuration }}
           action: Check the network connection to the source cluster, and whether a broker in this cluster is overloaded.
+          runbook: docs/operate/migration.md

@@ -11,6 +11,7 @@ import { GetTelemetrySubscriptions } from '@ottla/protocol/apis/71-get-telemetry
 import { BrokerProcess } from '../support/broker-process.ts'
 import { OTTLA, REPOSITORY, run } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
+import { waitUntil } from '../support/wait-until.ts'
 
 const PAGE = readFileSync(join(REPOSITORY, 'docs/reference/metrics.md'), 'utf8')
 const ROWS = new Map(
@@ -39,7 +40,10 @@ async function scrape(): Promise<string> {
   using client = await RawClient.connect(Number(broker.bootstrap.split(':')[1]))
   await client.request(GetTelemetrySubscriptions, 0, { clientInstanceId: ZERO_UUID })
   await (await fetch(`${broker.httpUrl}/api/v1/topics`)).text()
-  return await (await fetch(`${broker.httpUrl}/metrics`)).text()
+  return await waitUntil('the first judgement of the groups', async () => {
+    const text = await (await fetch(`${broker.httpUrl}/metrics`)).text()
+    return /^ottla_group_lag_seconds/m.test(text) && { found: text }
+  })
 }
 
 describe('the metrics of a running broker', () => {

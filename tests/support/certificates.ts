@@ -2,7 +2,7 @@
 import { succeed } from './processes.ts'
 import { TempDirectory } from './temp-directory.ts'
 
-const DAYS = '30'
+const DAYS = '365'
 const KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes']
 
 /** Paths of PEM files. */

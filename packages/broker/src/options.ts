@@ -16,6 +16,7 @@ export {
   withListenersOfFiles,
 } from './cluster-options.ts'
 export { portsFor } from './default-ports.ts'
+export type { HealthScope, JudgedHealth, JudgedLag } from './metrics/judged-health.ts'
 export type { AdminPages } from './metrics/server.ts'
 export { BrowserConnections, type HttpOwner, NO_CONSOLE } from './network/browser-connections.ts'
 export type { SchemaIds, SchemaRules, SchemaUse } from './partition/leader/schema-ids.ts'

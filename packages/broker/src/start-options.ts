@@ -8,7 +8,7 @@ import type { Logger } from '@ottla/base/logging'
 import type { Network } from '@ottla/base/network'
 import type { ObjectStore } from '@ottla/base/objects'
 import type { Probes } from '@ottla/base/probes'
-import type { DescriptorBudget, DiskWatchdog } from '@ottla/base/process'
+import type { DescriptorBudget, DiskWatchdog, SchedulerStats } from '@ottla/base/process'
 import type { OpenedFileSender } from '@ottla/base/sending'
 import type { Threads } from '@ottla/base/threads'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -27,6 +27,7 @@ import type { TailBudget } from '@ottla/storage'
 import type { JournalLimits } from '@ottla/storage/journal'
 import type { AuditTrail } from './audit/audit-trail.ts'
 import type { ForwardedPrincipal } from './handlers/request/forwarded-principal.ts'
+import type { HealthScope, JudgedHealth } from './metrics/judged-health.ts'
 import type { AdminPages } from './metrics/server.ts'
 import type { HttpOwner } from './network/browser-connections.ts'
 import type { ListenerTls } from './network/listener-tls.ts'
@@ -62,6 +63,8 @@ export interface StartOptions {
   }
   /** The HTTP services that `ottla start` runs alongside the broker. @internal */
   readonly services?: HttpServices
+  /** Judges the health for a scrape of /metrics. Never rejects. @internal */
+  readonly judgeHealth?: (scope: HealthScope) => Promise<JudgedHealth>
   /** The names of the services' settings, which the broker accepts without validating or using them. @internal */
   readonly foreignSettings?: readonly string[]
   /**
@@ -165,6 +168,8 @@ export interface BrokerPorts {
   readonly disk: BlockingDisk
   /** Reports a disk that blocks the event loop. Absent in an embedded broker, which does not own its process. */
   readonly diskWatchdog?: DiskWatchdog | undefined
+  /** Shows why the process has stalled. Absent in an embedded broker, which announces neither stalls nor its other conditions. */
+  readonly schedulerStats?: (() => SchedulerStats) | undefined
   readonly network: Network
   /** The file system for certificates. It is the real disk, even if the storage is in memory. */
   readonly certificateFiles: Pick<Disk, 'readFile' | 'stat'>

@@ -33,6 +33,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'A broker is fenced when it has not renewed its lease for this time, or earlier if its address refuses connections.',
   'brokers.per.host':
     'How many brokers ottla start runs on this host of a cluster, each in its own process. Each adds 1000 to node.id, and 10 to the ports of the listeners. After the value is lowered, a broker runs until it has been drained.',
+  'certificate.expiry.warning.ms':
+    'How long before a certificate expires the broker warns of it; 0 for never. The last tenth of that time is urgent.',
   'cluster.id.file':
     'A file outside the log directories, in which the broker records its cluster at the first start. It then refuses to create or join another cluster, as it would with a mistyped or unmounted log directory.',
   'config.providers':
@@ -175,6 +177,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'max.request.partition.size.limit': 'The maximum number of partitions in one DescribeTopicPartitions response.',
   'metadata.store':
     'Where the cluster metadata is stored: "embedded" in the log directory of this broker, etcd://host:port,host:port/prefix, or postgres://user@host:port/database?schema=name.',
+  'metrics.health':
+    'Whether a scrape of /metrics judges the groups and the cluster as ottla top does, in a thread that reads the oldest waiting records.',
   'metrics.partitions':
     'Whether the metrics of topics and groups have a series for each partition, in addition to totals.',
   'node.id':

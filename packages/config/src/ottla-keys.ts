@@ -30,6 +30,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   list('balancer.exclude.topics', '', { update: 'cluster-wide', valid: anyItems, level: 1 }),
   long('balancer.throttle.bytes.per.second', '52428800', { update: 'cluster-wide', min: 1000, max: 2 ** 40, level: 1 }),
   int('brokers.per.host', '1', { min: 1, max: BROKERS_PER_HOST_MAX }),
+  long('certificate.expiry.warning.ms', '2592000000', { min: 0 }),
   string('cluster.id.file', null, { valid: { nonEmpty: true } }),
   // These settings configure the console of `ottla start`.
   boolean('console.allow.anonymous', 'false'),
@@ -77,6 +78,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   long('log.disk.reserve.bytes', '-1', { update: 'cluster-wide', min: -1, level: 1 }),
   // Defaults to true once every broker version that can join the cluster supports the journal (lifecycle/join-cluster.ts).
   boolean('log.journal', 'false'),
+  boolean('metrics.health', 'true'),
   boolean('metrics.partitions', 'true', { update: 'cluster-wide', level: 1 }),
   // The value is sensitive because it may contain a password.
   string('metadata.store', 'embedded', { importance: 'high', sensitive: true, valid: { nonNull: true } }),

@@ -7,9 +7,11 @@ import { type Client, listOffsets } from '@ottla/client'
 import type { LogDirectory, TopicDescription } from '@ottla/client/admin'
 import { KnownPermissions } from './access/known-permissions.ts'
 import { RESPONSE_MS_MAX } from './cluster/log-directories.ts'
+import { ProblemHistory } from './cluster/problem-identity.ts'
 import { CommitHistory } from './groups/commit-history.ts'
 import { groupStats, isHealthKnown, STATS_GROUPS_MAX, withoutStats } from './groups/describe-groups.ts'
 import type { GroupAccess } from './groups/group-lag.ts'
+import { groupProblems } from './groups/group-problems.ts'
 import { PastEnds } from './groups/past-ends.ts'
 import { RecordTimes } from './groups/record-times.ts'
 import { ReadableTopics } from './records/readable-topics.ts'
@@ -23,6 +25,7 @@ const SHARED_MS_MAX = 30_000
 const COUNTED_PARTITIONS_MAX = 2_000
 
 const LAGGING_GROUPS_SHOWN = 5
+const GROUP_PROBLEMS_MAX = 20
 const LATE_SECONDS = 60
 const LAGGING_GROUPS_REFRESHED = 20
 const UNKNOWN = { members: null, lag: null, lagSeconds: null, verdict: null }
@@ -65,6 +68,7 @@ export class ClusterMemory {
   readonly readable = new ReadableTopics(this.permissions)
   readonly recordTimes = new RecordTimes(this.readable)
   readonly pastEnds = new PastEnds()
+  readonly problems = new ProblemHistory()
   readonly #shared = new Map<string, { readonly value: Promise<unknown>; untilMs: number }>()
   /** The last time at which a broker did not respond. */
   #unresponsiveMs = Number.NEGATIVE_INFINITY
@@ -218,7 +222,9 @@ class KnownGroups {
     })
     const late = unjudged.filter(({ lagSeconds }) => (lagSeconds ?? 0) >= LATE_SECONDS).length
     const furthest = unjudged.slice(0, LAGGING_GROUPS_SHOWN)
+    const problems = groupProblems(this.all, access.client.ports.clock.wallMs()).slice(0, GROUP_PROBLEMS_MAX)
     return {
+      ...(problems.length > 0 && { problems }),
       ...(unjudged.length > 0 && { unjudged: { total: unjudged.length, late, furthest } }),
       total: this.#groups.size,
       counted: counted.length,

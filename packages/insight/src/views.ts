@@ -47,7 +47,13 @@ export interface HostSummary {
 }
 
 export interface Problem {
+  /** What is wrong, such as `no-leader` or `certificate-expiry`. Later versions add kinds. */
+  readonly kind: string
   readonly severity: 'error' | 'warning'
+  /** What is affected, such as `broker 2`, `topic orders`, `cluster`, or the name of a group. */
+  readonly subject: string
+  /** When the problem began, or null if it was already there at the first reading, and no broker dates it. */
+  readonly sinceMs: number | null
   /** The problem, in one sentence. */
   readonly message: string
   /** The suggested remedy. */
@@ -70,6 +76,9 @@ export type ProblemCode =
   | 'topics-behind'
   | 'task-failing'
   | 'on-hold'
+  | 'group-stuck'
+  | 'group-late'
+  | 'group-ahead'
 
 export interface ProblemValues {
   /** Broker ids, separated by commas. */
@@ -87,6 +96,9 @@ export interface ProblemValues {
   /** A background task of a broker, and its error. */
   readonly task?: string
   readonly reason?: string
+  /** A group, and the age of its oldest waiting record. */
+  readonly group?: string
+  readonly minutes?: number
 }
 
 /** The rates per second over the last few seconds. A rate is null until it has been measured. */
@@ -243,6 +255,8 @@ export interface GroupSummary {
   readonly unknownPartitions?: number
   /** With the verdict `catching-up`: the estimated time to catch up at the current rate. Absent if there is too little history. */
   readonly caughtUpSeconds?: number
+  /** The partitions in which the group makes no progress, while a record has waited for over 5 minutes. Absent if there are none. */
+  readonly stuck?: readonly { readonly topic: string; readonly partition: number }[]
 }
 
 /**
@@ -255,6 +269,8 @@ export interface GroupsBehind {
   readonly counted: number
   /** The number of counted groups that are lagging. */
   readonly behind: number
+  /** The problems of the groups, the longest wait first, at most 20. Absent if there are none. */
+  readonly problems?: readonly Problem[]
   /** The groups with the highest lag. */
   readonly furthest: readonly GroupSummary[]
   /**
@@ -347,6 +363,19 @@ export interface LagHistory {
     readonly partition: number
     readonly lag: readonly (number | null)[]
   }[]
+}
+
+/** `GET /last-hour`: the history of the Overview page, from the timestamps of records and commits. */
+export interface LastHour {
+  /** The records of all visible topics in the interval before each time. Null if there are more than 2,000 partitions. */
+  readonly traffic: {
+    readonly timesMs: readonly number[]
+    readonly recordsPerSecond: readonly number[]
+    /** The partitions without a leader, which are not counted. */
+    readonly unknownPartitions: number
+  } | null
+  /** The groups with the highest lag. */
+  readonly groups: readonly { readonly name: string; readonly history: LagHistory }[]
 }
 
 /**

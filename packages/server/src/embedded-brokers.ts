@@ -21,6 +21,7 @@ const NAMES: Record<keyof StartOptions, boolean> = {
   signal: true,
   // These options are internal, so a warning does not suggest them.
   services: false,
+  judgeHealth: false,
   foreignSettings: false,
   onHold: false,
   ports: false,

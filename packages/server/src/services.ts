@@ -90,6 +90,14 @@ export const BALANCER: ServiceEntry = {
   load: () => import('./host/balancer-service.ts'),
 }
 
+/** Judges the health for the metrics. It has no path either, and host/health-monitor.ts drives it. It reads records for their timestamps. */
+export const HEALTH: ServiceEntry = {
+  name: 'health',
+  path: '',
+  owns: { cluster: '*', topic: '*', group: '*', operations: 'describe,describeConfigs,read' },
+  load: () => import('./host/health-service.ts'),
+}
+
 /** The names of all service settings, including their prefix. */
 export function settingNames({ name, settings = [], sharedSettings = [] }: ServiceEntry): string[] {
   return [...['token', 'allow.anonymous', ...settings].map((setting) => `${name}.${setting}`), ...sharedSettings]

@@ -4,7 +4,7 @@
 import { decodeText, nearest, util } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
 import { type LogLevel, NodeLogger } from '@ottla/base/logging'
-import { DiskWatchdog } from '@ottla/base/process'
+import { DiskWatchdog, schedulerStats } from '@ottla/base/process'
 import { systemClock } from '@ottla/base/time'
 import type { InitialTopics, StartOptions } from '@ottla/broker/options'
 import { isSecret, looksLikeSecuritySetting, settingsFromEnvironment } from '@ottla/config'
@@ -140,7 +140,7 @@ export function startOptions({ values, positionals, tokens }: StartArguments): S
       ...argumentSettings(tokens, logger),
     },
     foreignSettings,
-    ports: { logger, diskWatchdog: new DiskWatchdog(logSettings(values)) },
+    ports: { logger, schedulerStats, diskWatchdog: new DiskWatchdog(logSettings(values)) },
   }
   const users = [
     process.env['OTTLA_ADD_SCRAM'] ?? '',

@@ -64,7 +64,7 @@ export function memberTasks(started: () => OperatedCluster): void {
     } = started()
     await fillTeams(started(), ['mia'])
     const page = await console.open('mia', `${origin}/`)
-    await page.getByRole('heading', { name: 'but one group is lagging' }).waitFor()
+    await page.getByText(/^Group "pay-billing" lags by \d+ minutes/).waitFor()
     assert.deepEqual(await page.locator('.tiles dt').allInnerTexts(), ['Your topics', 'Records', 'Lagging groups'])
     assert.match(
       (await page.locator('.connect').textContent())!,

@@ -1,6 +1,8 @@
 /** The standard process metrics that monitoring systems expect. */
 import fs from 'node:fs'
+import { getHeapStatistics } from 'node:v8'
 import { openFilesMax } from '../process/process-limits.ts'
+import { schedulerStats } from '../process/scheduler-stats.ts'
 import { systemClock } from '../time/clock.ts'
 
 export interface ProcessStats {
@@ -10,15 +12,23 @@ export interface ProcessStats {
   /** The number of open files, or -1 if the system does not report it. */
   readonly openFiles: number
   readonly openFilesMax: number
+  /** The JavaScript heap of the calling thread. */
+  readonly heapBytes: number
+  readonly heapBytesMax: number
+  readonly coreWaitSeconds: number
 }
 
 export function processStats(): ProcessStats {
   const { user, system } = process.cpuUsage()
+  const heap = getHeapStatistics()
   return {
     cpuSeconds: (user + system) / 1e6,
     startSeconds: Math.round(systemClock.wallMs() / 1000 - process.uptime()),
     openFiles: openFiles(),
     openFilesMax: openFilesMax(),
+    heapBytes: heap.used_heap_size,
+    heapBytesMax: heap.heap_size_limit,
+    coreWaitSeconds: schedulerStats().coreWaitMs / 1000,
   }
 }
 

@@ -12,6 +12,7 @@ import { pause } from '@ottla/base/time'
 import { ConfigError, type LoadedConfig } from '@ottla/config'
 import { StoreBroken, StoreUnavailable } from '@ottla/metadata'
 import { DuplicateBrokerError } from '../cluster/membership/registration.ts'
+import { StallWatch } from '../conditions/stall-watch.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { OtherClusterError } from './directory-owners.ts'
 import { BrokerLifetime } from './lifetime.ts'
@@ -97,12 +98,16 @@ export class BrokerRuns implements AsyncDisposable {
     for (let isRestart = false; ; isRestart = true) {
       signal.throwIfAborted()
       const health = new TaskHealth(given.clock)
-      const ports = { ...given, logger: health.observing(given.logger) }
+      const logger = health.observing(given.logger)
+      const { schedulerStats } = given
+      using stalls = schedulerStats && new StallWatch({ ...given, schedulerStats, logger })
+      const ports = { ...given, logger: stalls?.explaining(logger) ?? logger }
       const lifetime = new BrokerLifetime(ports.logger, health, onStep)
       const previous = this.#serving
       this.#lifetime = lifetime
       try {
         this.#serving = await startServing(options, { loaded, ports, lifetime, previous, waitingProbes })
+        stalls?.start()
         hasServed ||= lifetime.isServing
         awaited = ''
         if (hasServed) this.#started.resolve()

@@ -27,6 +27,10 @@ export class BrokerLinks implements AsyncDisposable {
     return this.#links?.mirrors() ?? []
   }
 
+  tlsSettings(): ReturnType<Links['tlsSettings']> {
+    return this.#links?.tlsSettings() ?? []
+  }
+
   /** Compares this cluster with the source of an existing or proposed link. Rejects with ProtocolError. */
   async verify(request: VerifyRequest): Promise<Verification> {
     const isProposed = request.proposed.length > 0

@@ -19,10 +19,12 @@ import {
 import { partitionsSharingHost } from '../cluster/controller/broker-hosts.ts'
 import { tokenLimits } from '../cluster/controller/token-plans.ts'
 import type { Registration } from '../cluster/membership/registration.ts'
+import type { Expiry } from '../conditions/certificate-watch.ts'
 import type { AdminServer } from '../metrics/server.ts'
 import { missingStoreProblem } from '../partition/remote/hosted-tiered-topic.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { type Assembly, assemble } from './assembly.ts'
+import { ConditionChecks } from './conditions.ts'
 import { logFileSending } from './file-sending.ts'
 import { beginGeneration, openLogs, register, watchDisks } from './join-cluster.ts'
 import type { BrokerLifetime } from './lifetime.ts'
@@ -134,7 +136,11 @@ async function bind(parts: Assembly, options: StartOptions, { previous, waitingP
   await listen(parts, options, previous?.listeners.opened ?? [])
   const http = options.http && { ...options.http, port: previous?.httpPort ?? options.http.port }
   if (http !== undefined) await waitingProbes.close()
-  const admin = http === undefined ? null : await serveHttp({ ...options, http }, parts)
+  const isOwnProcess = parts.ports.schedulerStats !== undefined
+  const conditions = isOwnProcess ? new ConditionChecks(parts) : null
+  const expiries = () => conditions?.expiries ?? []
+  const admin = http === undefined ? null : await serveHttp({ ...options, http }, parts, expiries)
+  parts.lifetime.parts.use(conditions)?.start()
   const httpPort = admin?.port ?? null
   const { diskWatchdog } = parts.ports
   if (diskWatchdog !== undefined && options.storage !== 'memory') {
@@ -229,17 +235,30 @@ function limitsOf(parts: Assembly): LimitUse[] {
 }
 
 /** Starts the HTTP endpoint. */
-async function serveHttp({ http, services, adminPages }: StartOptions, parts: Assembly): Promise<AdminServer> {
+async function serveHttp(
+  { http, services, adminPages, judgeHealth }: StartOptions,
+  parts: Assembly,
+  expiries: () => readonly Expiry[],
+): Promise<AdminServer> {
   // The server is loaded lazily, because most embedded brokers have no HTTP endpoint.
   const { AdminServer } = await import('../metrics/server.ts')
   const { ports, lifetime, storage, current, listeners, frames, replyBytes, limits } = parts
   const { host, port, tls, console: handler } = http!
+  const judge =
+    judgeHealth &&
+    (() =>
+      judgeHealth({
+        brokerId: parts.brokerId,
+        groups: Array.from(parts.groups.progress(), ({ groupId }) => groupId),
+        hasCluster: parts.controller.isActive || !parts.session.isLive,
+      }))
   const server = await AdminServer.open({
     ...ports,
     host,
     port,
     ...(services && { otherPaths: (request) => services.respond(request), otherMetrics: () => services.metrics() }),
     ...(handler && { otherPaths: handler }),
+    ...(judge && current.config.boolean('metrics.health') && { judge }),
     ...(adminPages && { pages: adminPages }),
     ...(tls === true && { certificates: await listeners.httpCertificates() }),
     isReady: () => lifetime.isServing,
@@ -254,6 +273,8 @@ async function serveHttp({ http, services, adminPages }: StartOptions, parts: As
       image: parts.image,
       mirrors: () => parts.links.mirrors(),
       health: lifetime.health,
+      certificates: () =>
+        expiries().map(({ user, name, endMs }) => ({ user, name, leftMs: endMs - ports.clock.wallMs() })),
       late: parts.late,
       audit: parts.audit?.trail.queue ?? null,
       fetchSessions: parts.fetchSessions,

@@ -15,7 +15,7 @@ import {
   type Network,
 } from '@ottla/base/network'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
-import { securedNetwork } from '@ottla/base/tls'
+import { type ClientTls, securedNetwork } from '@ottla/base/tls'
 import { Client, openClient } from '@ottla/client'
 import { linkConfigProblem } from '@ottla/config'
 import { configuredNames, dynamicConfig, type MetadataImage } from '@ottla/metadata'
@@ -54,6 +54,7 @@ type Values = ReadonlyMap<string, string>
 /** An open link. */
 interface Open {
   readonly values: Values
+  readonly tls: ClientTls | null
   readonly reader: LinkReader
   reconciler: { readonly work: LinkReconciler; readonly source: Client; readonly own: Client } | null
 }
@@ -90,6 +91,11 @@ export class Links implements AsyncDisposable {
   /** The mirrors that this broker leads. */
   *mirrors(): Generator<DescribedMirror> {
     for (const [link, { reader }] of this.#open) for (const mirror of reader.mirrors) yield { link, mirror }
+  }
+
+  /** The TLS settings of the open links, as they were read when each link was opened. */
+  tlsSettings(): { readonly link: string; readonly tls: ClientTls }[] {
+    return [...this.#open].flatMap(([link, { tls }]) => (tls === null ? [] : [{ link, tls }]))
   }
 
   /** Compares this cluster with the link's source. Rejects with ProtocolError. The caller must have checked that the link exists or is proposed. */
@@ -179,7 +185,13 @@ export class Links implements AsyncDisposable {
     const client = this.#sourceClient(name, values)
     const deleteRecords = async (partition: Partition, offset: number) =>
       await partitions.deleteRecords(partition, offset)
-    const open = { values, reader: new LinkReader({ client, link: name, logger, deleteRecords }), reconciler: null }
+    const { tls } = linkSecurity(values, (path) => this.#options.disk.readFile(path))
+    const open = {
+      values,
+      tls,
+      reader: new LinkReader({ client, link: name, logger, deleteRecords }),
+      reconciler: null,
+    }
     this.#open.set(name, open)
     return open
   }

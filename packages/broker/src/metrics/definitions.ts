@@ -201,9 +201,9 @@ const TOPICS_AND_GROUPS = {
     ...TOPIC,
     partition: '',
   }),
-  ottla_group_lag_seconds: gauge('Estimated age of the oldest record that the group has not committed.', GROUP),
+  ottla_group_lag_seconds: gauge('Age of the oldest record that the group has not committed.', GROUP),
   ottla_group_unknown_lag_partitions: gauge(
-    'Partitions that the lag metrics lack: they have records but no commit, or no in-sync replica on this broker. Absent if there are none.',
+    'Partitions that the lag metrics lack: they have records but no commit, or their end offset is unknown to this broker. Absent if there are none.',
     { ...GROUP, ...TOPIC, reason: 'uncommitted, remote' },
   ),
 }
@@ -337,11 +337,20 @@ const AUDIT = {
 const PROCESS = {
   ottla_cluster_on_hold: gauge('1 while this broker waits for `ottla cluster recover`, otherwise 0.'),
   ottla_background_task_failures: gauge('Current failures of a background task.', { task: '' }),
+  ottla_certificate_remaining_seconds: gauge(
+    'Time until a certificate that the broker uses expires; negative afterwards.',
+    { user: 'a listener, a link or metadata.store', subject: '' },
+  ),
+  ottla_heap_used_bytes: gauge('JavaScript heap in use by the event loop.'),
+  ottla_heap_max_bytes: gauge('Heap size at which the process fails.'),
   ottla_budget_used_bytes: gauge('Memory in use in a pool.', POOL),
   ottla_budget_peak_bytes: gauge('Peak memory use of a pool.', POOL),
   ottla_tail_bytes: gauge('Memory used by the log tail cache.'),
   ottla_event_loop_busy_seconds_total: counter(
     'Time in which the event loop did not wait for events. Its rate is the utilization, and 1 is the limit of a broker.',
+  ),
+  ottla_event_loop_core_wait_seconds_total: counter(
+    'Time in which the event loop had work, but no core. Only on Linux.',
   ),
   ottla_event_loop_delay_milliseconds: histogram('Delay of timers caused by a busy event loop.'),
   ottla_event_loop_delay_since_start_milliseconds: gauge('Event loop delay, as quantiles since the start.', QUANTILE),

@@ -43,6 +43,7 @@ export interface MetricSources {
   readonly image: () => MetadataImage
   readonly mirrors: () => Iterable<DescribedMirror>
   readonly health: TaskHealth
+  readonly certificates: () => readonly { readonly user: string; readonly name: string; readonly leftMs: number }[]
   readonly late: LazyParts
   /** Null without an audit trail. */
   readonly audit: Pick<EventQueue, 'storedCount' | 'droppedCount' | 'length'> | null
@@ -155,6 +156,10 @@ export function metricsText(sources: MetricSources): string {
     controllerMetrics(sources.controller),
     mirrorMetrics(sources.mirrors()),
     taskMetrics(sources.health),
+    metric(
+      'ottla_certificate_remaining_seconds',
+      sources.certificates().map(({ user, name, leftMs }) => [{ user, subject: name }, Math.floor(leftMs / 1000)]),
+    ),
     auditMetrics(sources.audit),
     telemetryMetrics(sources.late.clientTelemetry.made),
     diskMetrics(partitions, sources.isCordoned),
@@ -239,12 +244,16 @@ function rangeMetrics({ sends, openSegments: { ranges } }: MetricSources): strin
 }
 
 /** The standard process metrics of Prometheus client libraries. */
-function processMetrics({ cpuSeconds, startSeconds, openFiles, openFilesMax }: ProcessStats): string {
+function processMetrics(stats: ProcessStats): string {
+  const { cpuSeconds, startSeconds, openFiles, openFilesMax, heapBytes, heapBytesMax, coreWaitSeconds } = stats
   return [
     metric('process_cpu_seconds_total', cpuSeconds),
     metric('process_start_time_seconds', startSeconds),
     metric('process_open_fds', openFiles),
     metric('process_max_fds', openFilesMax),
+    metric('ottla_heap_used_bytes', heapBytes),
+    metric('ottla_heap_max_bytes', heapBytesMax),
+    metric('ottla_event_loop_core_wait_seconds_total', coreWaitSeconds),
   ].join('')
 }
 

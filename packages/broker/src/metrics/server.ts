@@ -10,6 +10,7 @@ import type { DescriptorBudget } from '@ottla/base/process'
 import { type Clock, PerTurnQueue, type Timers } from '@ottla/base/time'
 import type { ServerTls } from '@ottla/base/tls'
 import { type LocalReplicas, outOfSyncReplicas } from './in-sync.ts'
+import type { JudgedHealth } from './judged-health.ts'
 import { type MetricSources, metricsText } from './metrics.ts'
 import { shareMetrics } from './share-metrics.ts'
 import { TopicMetrics } from './topic-metrics.ts'
@@ -30,6 +31,7 @@ export interface AdminOptions {
   readonly otherPaths?: HttpHandler
   /** Additional text for /metrics. */
   readonly otherMetrics?: () => Promise<string>
+  readonly judge?: () => Promise<JudgedHealth>
   /** Takes the broker's own pages, and returns those to serve. */
   readonly pages?: (own: AdminPages) => AdminPages
   readonly isReady: () => boolean
@@ -111,7 +113,9 @@ export class AdminServer implements AsyncDisposable {
     const shown = { ...sources, limits, loopDelay, longestTurnMs: () => turns.takeMs(), process: processStats }
     const texts = new SlicedTexts(options)
     const metrics = async function* () {
-      yield* texts.read(allMetrics(shown, topics, byPartition()))
+      const judged = await options.judge?.()
+      yield* texts.read(allMetrics(shown, topics.parts(judged?.groups), byPartition()))
+      if (judged !== undefined) yield judged.metrics
       if (options.otherMetrics !== undefined) yield await options.otherMetrics()
     }
     const { host, port, isReady, replicas, problem, certificates, descriptors, otherPaths = onlyPages } = options
@@ -154,12 +158,12 @@ function text(status: number, body: string): HttpResponse {
 
 function* allMetrics(
   sources: MetricSources,
-  topics: TopicMetrics,
+  topics: Iterable<string>,
   byPartition: boolean,
 ): Generator<string, void, void> {
   yield metricsText(sources)
   yield shareMetrics(sources.late.shareDelivery.made, byPartition)
-  yield* topics.parts()
+  yield* topics
   yield* sources.late.clientTelemetry.made?.texts() ?? []
 }
 

@@ -1,22 +1,20 @@
 /**
  * The metrics of topics and groups. The offset and lag metrics use kafka_exporter's names, so that its dashboards and alerts work.
  *
- * A group's lag on a partition is reported only if the group's coordinator has an in-sync replica of it. Otherwise Prometheus can
- * compute the lag from the committed offset and the end offset. The partitions that a total lacks are counted. While there is one, a lag
- * of 0 seconds is omitted, because a member may be stuck there.
+ * The health monitor of `ottla start` supplies a group's lag in seconds, and its lag on the partitions of which this broker has no in-sync
+ * replica. Without a judgement, as in an embedded broker, the seconds are estimated from the end offsets at earlier scrapes. The partitions
+ * that a total lacks are counted. While there is one, a lag of 0 seconds is omitted, because a member may be stuck there.
  *
  * There may be tens of thousands of series, so the text is generated in short chunks, and client requests are served between the chunks.
  */
-import { escaped } from '@ottla/base/metrics'
+import { EndOffsets, escaped } from '@ottla/base/metrics'
 import type { Clock } from '@ottla/base/time'
 import type { MetadataImage } from '@ottla/metadata'
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { Partitions } from '../partition/partitions.ts'
 import { type MetricName, metricHead } from './definitions.ts'
-
-/** The maximum number of end offset samples per partition. Older samples are spaced further apart. */
-const ENDS_MAX = 64
+import type { JudgedLag } from './judged-health.ts'
 
 export interface TopicMetricsOptions {
   readonly partitions: Partitions
@@ -35,11 +33,18 @@ interface TopicLag {
   /** The formatted labels: `consumergroup="…",topic="…"`. */
   readonly labels: string
   readonly offsets: readonly (readonly [index: number, committed: number, lag: number | null])[]
-  /** The total lag, or null if this broker has no in-sync replica of the topic. */
+  /** The total lag, or null if that of no partition is known. */
   readonly sum: number | null
   readonly waitingSeconds: number
   /** The numbers of partitions whose lag is unknown, by reason. */
   readonly unknown: { readonly uncommitted: number; readonly remote: number }
+}
+
+interface TopicPartitions {
+  readonly held: readonly Partition[]
+  /** The number of the topic's partitions if members subscribe to it, and 0 otherwise. */
+  readonly consumedCount: number
+  readonly remoteLag: (index: number) => number | null
 }
 
 interface GroupLag {
@@ -47,22 +52,23 @@ interface GroupLag {
   readonly labels: string
   readonly members: number
   readonly topics: readonly TopicLag[]
+  readonly judged: JudgedLag | undefined
 }
 
 export class TopicMetrics {
   readonly #options: TopicMetricsOptions
-  readonly #ages = new LagAges<Partition>()
+  readonly #ends = new WeakMap<Partition, EndOffsets>()
 
   constructor(options: TopicMetricsOptions) {
     this.#options = options
   }
 
   /** Yields the metrics text in small chunks, so that generating it does not block the event loop. */
-  *parts(): Generator<string, void, void> {
+  *parts(judged: ReadonlyMap<string, JudgedLag> = new Map()): Generator<string, void, void> {
     const held = Map.groupBy(this.#options.partitions.all(), ({ topicName }) => topicName)
     yield ''
     yield* this.#topics(held)
-    yield* this.#groups(held)
+    yield* this.#groups(held, judged)
   }
 
   *#topics(held: Held): Generator<string, void, void> {
@@ -85,18 +91,20 @@ export class TopicMetrics {
     }
   }
 
-  *#groups(held: Held): Generator<string, void, void> {
+  *#groups(held: Held, judgements: ReadonlyMap<string, JudgedLag>): Generator<string, void, void> {
     const groups: GroupLag[] = []
     for (const { groupId, members, subscribed, offsets } of this.#options.groups.progress()) {
       const labels = `consumergroup="${escaped(groupId)}"`
+      const judged = judgements.get(groupId)
       const { topicsByName } = this.#options.image()
       const consumed = new Set([...subscribed].filter((topic) => topicsByName.has(topic)))
       const topics = Array.from(new Set([...offsets.keys(), ...consumed]), (topic) => {
         const consumedCount = consumed.has(topic) ? topicsByName.get(topic)!.partitions.length : 0
-        const partitions = { held: held.get(topic) ?? [], consumedCount }
+        const remoteLag = (index: number) => judged?.lags[`${index} ${topic}`] ?? null
+        const partitions = { held: held.get(topic) ?? [], consumedCount, remoteLag }
         return this.#topicLag(`${labels},topic="${topic}"`, offsets.get(topic) ?? new Map(), partitions)
       })
-      groups.push({ labels, members, topics })
+      groups.push({ labels, members, topics, judged })
       yield ''
     }
     yield* series('kafka_consumergroup_members', groups, ({ labels, members }) => [[labels, members]])
@@ -104,10 +112,8 @@ export class TopicMetrics {
       topics.flatMap(({ labels, sum: lag }) => (lag === null ? [] : [[labels, lag]])),
     )
     yield* series('ottla_group_lag_seconds', groups, (group) => {
-      const known = group.topics.filter((topic) => topic.sum !== null)
-      const seconds = Math.max(...known.map(({ waitingSeconds }) => waitingSeconds))
-      const isGuess = seconds === 0 && group.topics.some(({ unknown }) => unknown.uncommitted + unknown.remote > 0)
-      return known.length === 0 || isGuess ? [] : [[group.labels, seconds]]
+      const seconds = group.judged === undefined ? estimatedSeconds(group) : group.judged.lagSeconds
+      return seconds === null ? [] : [[group.labels, seconds]]
     })
     yield* series('ottla_group_unknown_lag_partitions', groups, ({ topics }) =>
       topics.flatMap(({ labels, unknown }) =>
@@ -126,34 +132,44 @@ export class TopicMetrics {
     )
   }
 
-  /** `consumedCount` is the number of the topic's partitions if members subscribe to it, and 0 otherwise. */
   #topicLag(
     labels: string,
     committed: ReadonlyMap<number, { readonly offset: number }>,
-    { held, consumedCount }: { held: readonly Partition[]; consumedCount: number },
+    { held, consumedCount, remoteLag }: TopicPartitions,
   ): TopicLag {
     const nowMs = this.#options.clock.wallMs()
     const byIndex = new Map(held.filter(({ isInIsr }) => isInIsr).map((partition) => [partition.index, partition]))
-    let [total, waitingSeconds]: [number | null, number] = [null, 0]
+    let waitingSeconds = 0
     const offsets = Array.from(committed, ([index, { offset }]): TopicLag['offsets'][number] => {
       const partition = byIndex.get(index)
-      if (partition === undefined) return [index, offset, null]
+      if (partition === undefined) return [index, offset, remoteLag(index)]
       const { highWatermark, logStartOffset } = partition
-      this.#ages.observe(partition, { atMs: nowMs, offset: highWatermark })
+      const ends = this.#ends.get(partition) ?? new EndOffsets()
+      this.#ends.set(partition, ends)
+      ends.observe(highWatermark, nowMs)
       const lag = Math.max(0, highWatermark - Math.max(offset, logStartOffset))
-      total = (total ?? 0) + lag
-      if (lag > 0) waitingSeconds = Math.max(waitingSeconds, this.#ages.waitingSeconds(partition, offset, nowMs))
+      const { afterMs, beforeMs } = ends.appendedBetween(offset)
+      if (lag > 0)
+        waitingSeconds = Math.max(waitingSeconds, (nowMs - (Number.isFinite(afterMs) ? afterMs : beforeMs)) / 1000)
       return [index, offset, lag]
     })
+    const total = offsets.reduce<number | null>((all, [, , lag]) => (lag === null ? all : (all ?? 0) + lag), null)
     const unknown = { uncommitted: 0, remote: offsets.filter(([, , lag]) => lag === null).length }
     for (let index = 0; index < consumedCount; index++) {
       if (committed.has(index)) continue
       const partition = byIndex.get(index)
-      if (partition === undefined) unknown.remote++
+      if (partition === undefined) unknown.remote += Number(remoteLag(index) === null)
       else if (partition.highWatermark > partition.logStartOffset) unknown.uncommitted++
     }
     return { labels, offsets, sum: total, waitingSeconds, unknown }
   }
+}
+
+function estimatedSeconds({ topics }: GroupLag): number | null {
+  const known = topics.filter((topic) => topic.sum !== null)
+  const seconds = Math.max(...known.map(({ waitingSeconds }) => waitingSeconds))
+  const isGuess = seconds === 0 && topics.some(({ unknown }) => unknown.uncommitted + unknown.remote > 0)
+  return known.length === 0 || isGuess ? null : seconds
 }
 
 /** Yields all samples of one metric together, because the Prometheus text format requires them to be contiguous. */
@@ -171,44 +187,4 @@ function* series<T>(
 
 function sum(partitions: readonly Partition[], measure: (partition: Partition) => number): number {
   return partitions.reduce((total, partition) => total + measure(partition), 0)
-}
-
-interface End {
-  /** The time of the last scrape that observed this end offset. */
-  atMs: number
-  readonly offset: number
-}
-
-/**
- * Estimates the age of the oldest record that a group has not committed. The estimate uses the partition's end offsets at earlier scrapes,
- * so the record does not have to be read. Its precision is the scrape interval, and it starts at zero after a restart. `Key` is the
- * partition object, and its samples are garbage-collected with it.
- */
-export class LagAges<Key extends object> {
-  readonly #ends = new WeakMap<Key, End[]>()
-
-  observe(key: Key, { atMs, offset }: Readonly<End>): void {
-    const ends = this.#ends.get(key) ?? []
-    const last = ends.at(-1)
-    if (last?.offset === offset) last.atMs = atMs
-    else ends.push({ atMs, offset })
-    if (ends.length > ENDS_MAX) ends.splice(sampleToEvict(ends, atMs), 1)
-    this.#ends.set(key, ends)
-  }
-
-  /**
-   * Returns the estimated age. The record at the committed offset must have arrived after the last scrape at which the end offset was at or
-   * below that offset.
-   */
-  waitingSeconds(key: Key, committed: number, nowMs: number): number {
-    const ends = this.#ends.get(key) ?? []
-    const before = ends.findLast(({ offset }) => offset <= committed) ?? ends[0]
-    return before === undefined ? 0 : Math.max(0, nowMs - before.atMs) / 1000
-  }
-}
-
-/** Selects the sample to evict, by minimizing the resulting time gap relative to the sample's age. */
-function sampleToEvict(ends: readonly End[], nowMs: number): number {
-  const gaps = ends.slice(1, -1).map(({ atMs }, i) => (ends[i + 2]!.atMs - ends[i]!.atMs) / (nowMs - atMs))
-  return gaps.indexOf(Math.min(...gaps)) + 1
 }

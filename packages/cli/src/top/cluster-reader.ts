@@ -12,7 +12,7 @@ import {
   readCluster,
   withReassignments,
 } from '@ottla/insight/cluster'
-import { describe } from '@ottla/insight/groups'
+import { describe, groupProblems } from '@ottla/insight/groups'
 import { NewestRecords } from '@ottla/insight/records'
 import type { GroupSummary } from '@ottla/insight/views'
 import { EXIT_DENIED, exitCodeOf } from '../exit-codes.ts'
@@ -49,7 +49,10 @@ export class BrokersReader implements ClusterReader {
         )
         const cluster = await this.#cluster(shown)
         const isRead = await reading
-        return { page: 'overview', ...cluster, groups: isRead ? this.#sortedGroups() : null }
+        const groups = isRead ? this.#sortedGroups() : null
+        const problems = [...cluster.problems, ...groupProblems(groups ?? [], this.#client.ports.clock.wallMs())]
+        problems.sort((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
+        return { page: 'overview', ...cluster, problems, groups }
       }
       case 'groups':
         await this.#readGroups(shown)

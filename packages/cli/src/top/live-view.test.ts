@@ -60,7 +60,15 @@ class FakeCluster implements ClusterReader {
     const disks = [{ path: '/data', freeBytes: 1, totalBytes: 10 }]
     const broker = { id: 1, address: `h${CODES}:1`, rack: CODES, leaders: 1, replicas: 1, logBytes: 1, problem: null }
     const texts = { message: `Broker 2 ${CODES}`, advice: 'Start it.', page: null } as const
-    const problem = { severity: 'error', ...texts, code: 'brokers-missing', values: {} } as const
+    const problem = {
+      kind: 'brokers-missing',
+      subject: 'broker 2',
+      sinceMs: null,
+      severity: 'error',
+      ...texts,
+      code: 'brokers-missing',
+      values: {},
+    } as const
     const problems = Array.from({ length: this.problems }, () => problem)
     const cluster = {
       controllerId: 1,

@@ -33,13 +33,13 @@ interface RenderContext {
 export function pageOf(reading: Reading, { nowMs, rows }: RenderContext): Page {
   switch (reading.page) {
     case 'overview':
-      return overviewPage(reading, reading.groups, rows)
+      return overviewPage(reading, reading.groups, { nowMs, rows })
     case 'topics':
       return { sentences: [], sections: [topicSection(reading)] }
     case 'groups':
       return { sentences: [], sections: [groupSection(reading.groups)] }
     case 'brokers':
-      return { sentences: problemSentences(reading.problems), sections: [brokerSection(reading, 'brokers')] }
+      return { sentences: problemSentences(reading.problems, nowMs), sections: [brokerSection(reading, 'brokers')] }
     case 'topic':
       return topicPage(reading, nowMs)
     case 'group':
@@ -47,7 +47,7 @@ export function pageOf(reading: Reading, { nowMs, rows }: RenderContext): Page {
   }
 }
 
-function overviewPage(cluster: ClusterStats, groups: readonly GroupSummary[] | null, rows: number): Page {
+function overviewPage(cluster: ClusterStats, groups: readonly GroupSummary[] | null, context: RenderContext): Page {
   const { problems, topics, brokers, hosts } = cluster
   const unhealthyCount = (groups ?? []).filter(({ verdict }) => verdict !== null && verdict !== 'fine').length
   const judged = (groups ?? []).filter(isHealthKnown).length
@@ -63,7 +63,7 @@ function overviewPage(cluster: ClusterStats, groups: readonly GroupSummary[] | n
     isKnown && unhealthyCount === 0
       ? { text: visible ?? 'All systems healthy.', style: visible === null ? 'good' : 'plain' }
       : { text: `${visible ?? 'The cluster is healthy.'} ${ofGroups}`, style: 'warning' }
-  const health = problems.length > 0 ? worstProblems(problems, rows) : [well]
+  const health = problems.length > 0 ? worstProblems(problems, context) : [well]
   const [bytes, records] = [sumOf(topics, 'bytesIn'), sumOf(topics, 'recordsIn')]
   const counts = [countOf(brokers.length, 'broker'), countOf(topics.length, 'topic')]
   if (hosts.length > 1) counts.unshift(countOf(hosts.length, 'host'))
@@ -79,17 +79,26 @@ function overviewPage(cluster: ClusterStats, groups: readonly GroupSummary[] | n
   }
 }
 
-/** Returns only the most severe problems, to leave space for the tables. The brokers page lists all problems. */
-function worstProblems(problems: readonly Problem[], rows: number): Span[] {
+/** Returns only the most severe problems, to leave space for the tables. The pages of the brokers and the groups have the others. */
+function worstProblems(problems: readonly Problem[], { nowMs, rows }: RenderContext): Span[] {
   const shown = problems.slice(0, Math.max(1, Math.floor(rows / PROBLEM_ROWS)))
   const others = problems.length - shown.length
-  const more: Span = { text: `${countOf(others, 'more problem')}: press 4`, style: 'warning' }
-  return [...problemSentences(shown), ...(others === 0 ? [] : [more])]
+  const keys = new Set(problems.slice(shown.length).map(({ kind }) => (kind.startsWith('group-') ? 3 : 4)))
+  const more: Span = {
+    text: `${countOf(others, 'more problem')}: press ${[...keys].sort().join(' or ')}`,
+    style: 'warning',
+  }
+  return [...problemSentences(shown, nowMs), ...(others === 0 ? [] : [more])]
 }
 
-function problemSentences(problems: readonly Problem[]): Span[] {
-  return problems.flatMap(({ severity, message, advice }): Span[] => [
-    { text: severity === 'error' ? `PROBLEM: ${message}` : `Warning: ${message}`, style: severityStyle(severity) },
+function problemSentences(problems: readonly Problem[], nowMs: number): Span[] {
+  const lasting = (sinceMs: number | null) =>
+    sinceMs === null ? '' : ` (for ${spanText(Math.max(0, nowMs - sinceMs))})`
+  return problems.flatMap(({ severity, sinceMs, message, advice }): Span[] => [
+    {
+      text: `${severity === 'error' ? 'PROBLEM' : 'Warning'}: ${message}${lasting(sinceMs)}`,
+      style: severityStyle(severity),
+    },
     { text: advice, style: 'plain' },
   ])
 }

@@ -1,6 +1,8 @@
 /** Detects the problems of a cluster, and suggests remedies. This module has no side effects. */
 import type { LogDirectory, TaskFailure, TopicDescription } from '@ottla/client/admin'
-import type { BrokerSummary, HostSummary, Problem } from '../views.ts'
+import type { BrokerSummary, HostSummary } from '../views.ts'
+import type { UnreadBroker } from './log-directories.ts'
+import type { Finding } from './problem-identity.ts'
 import { isUnderReplicated } from './replication.ts'
 
 interface Found {
@@ -10,6 +12,8 @@ interface Found {
   readonly directories: readonly LogDirectory[]
   /** The ids of unresponsive brokers that the cluster still considers alive. */
   readonly silent: readonly number[]
+  /** The brokers that could not be queried for another reason. */
+  readonly unreadable?: readonly UnreadBroker[]
   readonly failures?: readonly TaskFailure[]
 }
 
@@ -20,14 +24,25 @@ const TOPICS_NAMED_MAX = 5
 const ALL_RUNNING =
   'All brokers with a replica are running, but their data may be stale or missing. Check their logs, and that each has its current disk. To accept a loss, see: ottla cluster elect-leaders --unclean'
 
+/** The tasks that are conditions of the broker itself. Their message has the problem in its first sentence, and then the remedy. */
+const CONDITIONS: ReadonlyMap<string, Finding['severity']> = new Map([
+  ['metadata-store', 'error'],
+  ['certificate-expiry', 'error'],
+  ['certificate-renewal', 'warning'],
+  ['disk-forecast', 'warning'],
+  ['process-stall', 'warning'],
+  ['strays', 'warning'],
+])
+
 /** Returns the problems of the cluster, the most severe first. */
-export function problemsOf(state: Found): Problem[] {
+export function problemsOf(state: Found): Finding[] {
   // A hold explains everything else that is wrong, and the remedies for those symptoms do not apply.
   const hold = state.failures?.find(({ task }) => task === 'metadata-hold')
   if (hold !== undefined) return [onHold(hold)]
   const found = [
     ...missingBrokers(state),
     ...unresponsiveBrokers(state),
+    ...unreadableBrokers(state),
     ...leaderless(state),
     ...failedLogs(state),
     ...disks(state),
@@ -37,7 +52,7 @@ export function problemsOf(state: Found): Problem[] {
   return found.toSorted((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
 }
 
-function onHold({ message }: TaskFailure): Problem {
+function onHold({ message, durationMs }: TaskFailure): Finding {
   const [reason = message] = message.split('. ', 1)
   return {
     severity: 'error',
@@ -46,17 +61,18 @@ function onHold({ message }: TaskFailure): Problem {
       'Brokers serve no records and delete nothing. Check metadata.store for a typo. If there is none, start all brokers, and run: ottla cluster recover',
     page: null,
     code: 'on-hold',
+    durationMs,
     values: { reason },
   }
 }
 
-function* missingBrokers({ topics, brokers, hosts = [] }: Found): Generator<Problem> {
+function* missingBrokers({ topics, brokers, hosts = [] }: Found): Generator<Finding> {
   const alive = new Set(brokers.map(({ id }) => id))
   const wanted = new Set(topics.flatMap(({ partitions }) => partitions.flatMap(({ replicas }) => replicas)))
   const missing = [...wanted].filter((id) => !alive.has(id)).toSorted((a, b) => a - b)
   if (missing.length === 0) return
   const broker = missing.join(', ')
-  const problem: Problem = {
+  const problem: Finding = {
     severity: 'error',
     message: `${missing.length === 1 ? 'Broker' : 'Brokers'} ${broker} cannot be reached.`,
     advice: 'Check the broker log, and restart the broker. Meanwhile the other brokers serve its partitions.',
@@ -75,7 +91,7 @@ function* missingBrokers({ topics, brokers, hosts = [] }: Found): Generator<Prob
   }
 }
 
-function* unresponsiveBrokers({ silent }: Found): Generator<Problem> {
+function* unresponsiveBrokers({ silent }: Found): Generator<Finding> {
   if (silent.length === 0) return
   const broker = silent.join(', ')
   yield {
@@ -89,7 +105,21 @@ function* unresponsiveBrokers({ silent }: Found): Generator<Problem> {
   }
 }
 
-function* leaderless({ topics, brokers }: Found): Generator<Problem> {
+function* unreadableBrokers({ unreadable = [] }: Found): Generator<Finding> {
+  for (const { nodeId, reason } of unreadable) {
+    yield {
+      kind: 'broker-unreadable',
+      severity: 'error',
+      message: `Broker ${nodeId} cannot be queried: ${reason}`,
+      advice: 'Other clients probably fail in the same way. Check its certificate, its listener settings and its log.',
+      page: '/brokers',
+      code: 'brokers-silent',
+      values: { broker: String(nodeId), reason: reason ?? '' },
+    }
+  }
+}
+
+function* leaderless({ topics, brokers }: Found): Generator<Finding> {
   const alive = new Set(brokers.map(({ id }) => id))
   /** Starting brokers helps only if one of them is down. */
   const remedy = (whose: string, name?: string) => {
@@ -126,7 +156,7 @@ function* leaderless({ topics, brokers }: Found): Generator<Problem> {
   }
 }
 
-function* failedLogs({ directories }: Found): Generator<Problem> {
+function* failedLogs({ directories }: Found): Generator<Finding> {
   for (const { nodeId, path, error } of directories) {
     if (error === null) continue
     yield {
@@ -140,7 +170,7 @@ function* failedLogs({ directories }: Found): Generator<Problem> {
   }
 }
 
-function* disks({ brokers }: Found): Generator<Problem> {
+function* disks({ brokers }: Found): Generator<Finding> {
   for (const { id, disks: all } of brokers) {
     for (const { path, freeBytes, totalBytes } of all) {
       const share = freeBytes / totalBytes
@@ -157,7 +187,7 @@ function* disks({ brokers }: Found): Generator<Problem> {
   }
 }
 
-function* underReplicatedTopics({ topics }: Found): Generator<Problem> {
+function* underReplicatedTopics({ topics }: Found): Generator<Finding> {
   const found = affected(topics, (partition) => partition.leader >= 0 && isUnderReplicated(partition))
   if (found.length === 0) return
   const count = found.reduce((sum, [, one]) => sum + one, 0)
@@ -177,9 +207,17 @@ function* underReplicatedTopics({ topics }: Found): Generator<Problem> {
 }
 
 /** Yields one problem per failing task, even if the task fails on several brokers or for several resources. */
-function* failingTasks({ failures = [] }: Found): Generator<Problem> {
-  for (const [task, all] of Map.groupBy(failures, (failure) => failure.task)) {
+function* failingTasks({ failures = [] }: Found): Generator<Finding> {
+  const withoutStore = new Set(failures.flatMap(({ task, nodeId }) => (task === 'metadata-store' ? [nodeId] : [])))
+  // Retention pauses because of the store's outage, and needs no remedy of its own.
+  const causes = failures.filter(({ task, nodeId }) => task !== 'log-deletion' || !withoutStore.has(nodeId))
+  for (const [task, all] of Map.groupBy(causes, (failure) => failure.task)) {
     const { nodeId, subject, message } = all[0]!
+    const durationMs = Math.max(...all.map((one) => one.durationMs))
+    if (CONDITIONS.has(task)) {
+      yield { ...conditionOf(task, all), durationMs }
+      continue
+    }
     const reason = all.length === 1 ? message : `${message} (and ${all.length - 1} more)`
     yield {
       severity: 'warning',
@@ -189,11 +227,28 @@ function* failingTasks({ failures = [] }: Found): Generator<Problem> {
       ...(task === 'expired-records' && expiredRecords([...new Set(all.map((one) => one.subject))])),
       code: 'task-failing',
       values: { broker: String(nodeId), task, reason },
+      durationMs,
     }
   }
 }
 
-function expiredRecords(topics: readonly string[]): Pick<Problem, 'message' | 'advice' | 'page'> {
+function conditionOf(task: string, all: readonly TaskFailure[]): Finding {
+  const { nodeId, message: reason } = all[0]!
+  const ids = [...new Set(all.map((one) => one.nodeId))]
+  const [, problem = reason, advice = 'Check the broker log'] = /^((?:"[^"]*"|[^"])*?)\. (.*)$/s.exec(reason) ?? []
+  const others = ids.length === 1 ? '' : ` The same applies to broker ${ids.slice(1).join(', ')}.`
+  return {
+    kind: task,
+    severity: CONDITIONS.get(task)!,
+    message: `Broker ${nodeId}: ${problem}.${others}`,
+    advice: `${advice}.`,
+    page: '/brokers',
+    code: 'task-failing',
+    values: { broker: ids.join(', '), task, reason },
+  }
+}
+
+function expiredRecords(topics: readonly string[]): Pick<Finding, 'message' | 'advice' | 'page'> {
   const topic = topics[0]!
   const which = topics.length === 1 ? `Topic ${topic} has` : `${topics.length} topics, including ${topic}, have`
   return {

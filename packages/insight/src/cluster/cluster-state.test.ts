@@ -69,3 +69,11 @@ test('a host whose brokers have all stopped is listed as down, and the problem n
     ['Host b is down. Brokers 3, 4 cannot be reached.', { broker: '3, 4', host: 'b' }],
   )
 })
+
+test('a broker that the client has forgotten while it was down is no problem once it is back', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { client, read } = await startCluster(stack, ['a', 'b'])
+  await read()
+  client.connections.setBrokers(new Map([[1, client.connections.brokers.get(1)!]]))
+  assert.deepEqual((await read()).problems, [])
+})

@@ -1,11 +1,11 @@
 /** Reads the state of a cluster: its hosts, its brokers with their disks, its topics, and their problems. */
 
+import { withTimeout } from '@ottla/base/time'
 import { type Client, isRetriable } from '@ottla/client'
 import {
   type ClusterDescription,
   describeCluster,
   type LogDirectory,
-  listTaskFailures,
   listTopics,
   type TopicDescription,
 } from '@ottla/client/admin'
@@ -17,7 +17,7 @@ import { brokerActivities } from './broker-activity.ts'
 import { brokerHosts } from './broker-hosts.ts'
 import { problemsOf } from './cluster-problems.ts'
 import { hostSummaries } from './host-summaries.ts'
-import { logDirectories, RESPONSE_MS_MAX, silentBrokers } from './log-directories.ts'
+import { logDirectories, probeBrokers, RESPONSE_MS_MAX, taskFailures } from './log-directories.ts'
 import { withReassignments } from './replication.ts'
 
 export interface ClusterState {
@@ -46,12 +46,18 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
     memory.permissions.allowsOnCluster(client, 'describeConfigs'),
   ])
   const alive = cluster.brokers.filter(({ isFenced }) => isFenced !== true)
+  await learnAddresses(client, alive)
   const nodeIds = alive.map(({ nodeId }) => nodeId)
-  const [{ directories, silent }, failures, activities] = await Promise.all([
-    seesBrokers ? logDirectories(client, nodeIds) : silentBrokers(client, nodeIds),
-    seesBrokers ? listTaskFailures(client, { nodeIds, timeoutMs: RESPONSE_MS_MAX }) : [],
-    brokerActivities({ client, memory }, seesBrokers ? nodeIds : []),
-  ])
+  const [{ items: directories, unread: withoutDisks }, { items: failures, unread: withoutTasks }, activities] =
+    await Promise.all([
+      seesBrokers ? logDirectories(client, nodeIds) : probeBrokers(client, nodeIds),
+      taskFailures(client, seesBrokers ? nodeIds : []),
+      brokerActivities({ client, memory }, seesBrokers ? nodeIds : []),
+    ])
+  const unread = [...new Map([...withoutTasks, ...withoutDisks].map((one) => [one.nodeId, one])).values()].sort(
+    (a, b) => a.nodeId - b.nodeId,
+  )
+  const silent = unread.map(({ nodeId }) => nodeId)
   if (silent.length > 0) memory.expireSoon()
   const partitions = topics.flatMap((topic) => topic.partitions)
   // A broker on hold closes the connection when it is asked for its settings, and a silent one would delay the view a second time.
@@ -67,6 +73,15 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
     return summaryOf({ ...known, ...activities.get(id) }, partitions, directories)
   })
   const hosts = hostSummaries({ hostById, brokers, silent, partitions })
+  const findings = problemsOf({
+    topics,
+    brokers,
+    hosts,
+    directories,
+    failures,
+    silent: unread.flatMap(({ nodeId, reason }) => (reason === null ? [nodeId] : [])),
+    unreadable: unread.filter(({ reason }) => reason !== null),
+  })
   return {
     clusterId: cluster.clusterId ?? '',
     controllerId: cluster.controllerId < 0 ? null : cluster.controllerId,
@@ -74,10 +89,21 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
     hosts,
     topics,
     directories,
-    problems: problemsOf({ topics, brokers, hosts, directories, silent, failures }),
+    problems: memory.problems.identify(findings, client.ports.clock.wallMs()),
     isPartial:
-      brokers.some(({ logBytes }) => logBytes === null) || (await hasHiddenTopics(client, { topics, directories })),
+      brokers.some(({ id, logBytes }) => logBytes === null && !silent.includes(id)) ||
+      (await hasHiddenTopics(client, { topics, directories })),
   }
+}
+
+/** The client forgets a broker while it is down. One that has returned would seem unresponsive until the next periodic refresh. */
+async function learnAddresses(client: Client, brokers: ClusterDescription['brokers']): Promise<void> {
+  const isKnown = brokers.every(({ nodeId, host, port }) => {
+    const known = client.connections.brokers.get(nodeId)
+    return known?.host === host && known.port === port
+  })
+  const bound = { timers: client.ports.timers, timeoutMs: RESPONSE_MS_MAX }
+  if (!isKnown) await withTimeout(() => client.metadata.refresh(), bound).catch(() => {})
 }
 
 /** The log directories also list the topics that the caller may not describe. */

@@ -3,6 +3,7 @@
 export { type Access, ClusterMemory } from '../cluster-memory.ts'
 export { brokerHosts } from './broker-hosts.ts'
 export { allTopics, type ClusterState, readCluster } from './cluster-state.ts'
+export { lastHour } from './last-hour.ts'
 export { RESPONSE_MS_MAX } from './log-directories.ts'
 export { isUnderReplicated, replicationFactorOf, withReassignments } from './replication.ts'
 export { storedParts } from './stored-parts.ts'

@@ -81,7 +81,7 @@ async function statsOf(
     partitions: partitions.map((one) => one.partition),
   }))
   const seesSizes = await memory.permissions.allowsOnCluster(client, 'describe')
-  const [starts, ends, { directories }] = await Promise.all([
+  const [starts, ends, { items: directories }] = await Promise.all([
     offsetsOf(client, led, 'beginning'),
     offsetsOf(client, led, 'end'),
     logDirectories(client, seesSizes ? [...new Set(led.map(({ leader }) => leader))] : [], { topics: wanted }),

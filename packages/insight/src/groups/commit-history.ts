@@ -103,11 +103,12 @@ export class CommitHistory {
   }
 }
 
-/** Drops expired commits, and downsamples older commits by dropping any that are close to their predecessor. */
+/** Drops expired commits, and downsamples older commits to the last of each minute, which gives the exact lag at whole minutes. */
 export function thinned(commits: Commit[]): Commit[] {
   const newestMs = commits.at(-1)!.atMs
   while (commits[0]!.atMs < newestMs - HISTORY_MS) commits.shift()
   const aged = commits.length - RECENT_COMMITS - 1
-  if (aged > 0 && commits[aged]!.atMs - commits[aged - 1]!.atMs < THINNED_MS) commits.splice(aged, 1)
+  const minuteOf = (index: number): number => Math.ceil(commits[index]!.atMs / THINNED_MS)
+  if (aged > 0 && minuteOf(aged) === minuteOf(aged + 1)) commits.splice(aged, 1)
   return commits
 }

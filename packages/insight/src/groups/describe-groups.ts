@@ -5,8 +5,9 @@ import { describeGroups, describeShareRecords, type GroupDescription, listGroups
 import { onGroup } from '../access/known-permissions.ts'
 import { RESPONSE_MS_MAX } from '../cluster/log-directories.ts'
 import { inParallel } from '../in-parallel.ts'
-import type { Group, GroupSummary, RecordsInFlight, Subtopology } from '../views.ts'
+import type { Group, GroupSummary, Problem, RecordsInFlight, Subtopology } from '../views.ts'
 import { GROUP_MS_MAX, type GroupAccess, groupLags, type LagQuery, type PartitionLag } from './group-lag.ts'
+import { groupProblems, isStuck } from './group-problems.ts'
 import { describeApplication } from './streams-application.ts'
 import { uncommittedPartitions } from './uncommitted-partitions.ts'
 import { groupVerdict } from './verdict.ts'
@@ -43,6 +44,35 @@ export async function withoutStats(client: Client, options: { signal?: AbortSign
  * do not delay the rest.
  */
 export async function groupStats(access: GroupAccess, names: readonly string[]): Promise<GroupSummary[]> {
+  return (await readGroups(access, names)).map(({ summary }) => summary)
+}
+
+/** What the metrics show of a group. */
+export interface JudgedGroup extends GroupSummary {
+  readonly problem: Problem | null
+  /** The known lags in records, by `PARTITION TOPIC`. */
+  readonly lags: Readonly<Record<string, number>>
+  readonly lacksLeader: boolean
+}
+
+/** Omits the same groups as `groupStats`. */
+export async function judgeGroups(access: GroupAccess, names: readonly string[]): Promise<JudgedGroup[]> {
+  return (await readGroups(access, names)).map(({ summary, partitions }) => ({
+    ...summary,
+    // Alerts on the age must not fire for a share group's delayed records.
+    ...(summary.protocol === 'share' && { lagSeconds: null }),
+    problem: groupProblems([summary], access.client.ports.clock.wallMs())[0] ?? null,
+    lags: Object.fromEntries(
+      partitions.flatMap(({ topic, partition, lag }) => (lag === null ? [] : [[`${partition} ${topic}`, lag]])),
+    ),
+    lacksLeader: partitions.some(({ unknown }) => unknown === 'no-leader'),
+  }))
+}
+
+async function readGroups(
+  access: GroupAccess,
+  names: readonly string[],
+): Promise<{ readonly summary: GroupSummary; readonly partitions: readonly PartitionLag[] }[]> {
   // Describe on the cluster lists all groups, but does not allow describing them.
   const allowed = await access.memory.permissions.filter(access.client, names, (name) => onGroup('describe', name))
   const described = await inParallel(allowed, async (name) => {
@@ -53,7 +83,7 @@ export async function groupStats(access: GroupAccess, names: readonly string[]):
   const lags = await groupLags(access, groups.map(lagQueryOf))
   const found = await inParallel(groups, async (group) => {
     const all = await allPartitions(access, group, lags.get(group.groupId)!).catch(() => null)
-    return all === null ? [] : [summaryOf(group, all)]
+    return all === null ? [] : [{ summary: summaryOf(group, all), partitions: all }]
   })
   return found.flat()
 }
@@ -145,6 +175,7 @@ function summaryOf(
   const waitingMs = waiting.reduce((longest, one) => Math.max(longest, one), 0)
   const shrinking = shrinkingOf(lags)
   const verdict = groupVerdict(verdicts, shrinking)
+  const stuck = lags.filter(isStuck).map(({ topic, partition }) => ({ topic, partition }))
   const isEstimable = verdict === 'catching-up' && lag !== null && shrinking !== null && shrinking > 0
   return {
     name,
@@ -155,6 +186,7 @@ function summaryOf(
     lagSeconds: bound(Math.round(waitingMs / 1000), waiting.length === lags.length),
     verdict,
     ...(unknownPartitions > 0 && { unknownPartitions }),
+    ...(stuck.length > 0 && { stuck }),
     ...(isEstimable ? { caughtUpSeconds: Math.round(lag / shrinking / 1000) } : {}),
   }
 }

@@ -111,8 +111,9 @@ async function withHealth({ client, memory }: GroupAccess, rows: readonly Commit
   const waiting = rows.filter(({ lag }) => lag !== null && lag !== 0)
   const committing = waiting.filter(({ commits }) => commits)
   const lagging = waiting.filter(({ lag }) => lag! > 0)
+  memory.recordTimes.observe(rows, systemClock.wallMs())
   const [times, history] = await Promise.all([
-    memory.recordTimes.timesOf(
+    memory.recordTimes.arrivalsOf(
       client,
       lagging.map(({ topic, partition, offset, endOffset }) => ({ topic, partition, offset, end: endOffset })),
     ),

@@ -1,4 +1,8 @@
-/** Caches the timestamps of the records that groups consume next. Each record is read once, so a stalled group causes no further reads. */
+/**
+ * Finds out since when the records that groups consume next have been waiting. Each committed record is read once, so a stalled group causes
+ * no further reads.
+ */
+import { EndOffsets } from '@ottla/base/metrics'
 import { type Client, type Isolation, listOffsets } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { dropOldest } from '../drop-oldest.ts'
@@ -24,8 +28,17 @@ const WINDOW_GROWTH = 16
 /** A timestamp, `none` if there is no record at or after the offset, or null if the user is not authorized to read the topic. */
 export type RecordTime = number | 'none' | null
 
+interface NextRecord {
+  readonly timestampMs: number
+  /** At most the record's offset, and above those of the markers and aborted records before it. */
+  readonly offset: number
+  /** False after the last stable offset. The record's transaction may yet abort, so it is read again. */
+  readonly isStable: boolean
+}
+
 export class RecordTimes {
-  readonly #times = new Map<string, number>()
+  readonly #times = new Map<string, NextRecord>()
+  readonly #ends = new Map<string, EndOffsets>()
   /** The offset up to which a range is known to contain no records. */
   readonly #empty = new Map<string, number>()
   readonly #readable: ReadableTopics
@@ -34,11 +47,40 @@ export class RecordTimes {
     this.#readable = readable
   }
 
+  /** Notes the current end offsets for `arrivalsOf`. A negative one is unknown. */
+  observe(partitions: readonly { topic: string; partition: number; endOffset: number }[], atMs: number): void {
+    for (const { topic, partition, endOffset } of partitions) {
+      const key = `${partition} ${topic}`
+      const ends = this.#ends.get(key) ?? new EndOffsets()
+      if (endOffset >= 0) ends.observe(endOffset, atMs)
+      keep(this.#ends, key, ends)
+    }
+  }
+
+  /**
+   * As `timesOf`, but corrects each timestamp by the observed end offsets. A producer may set any timestamp: a backfill's records have not
+   * waited for years, and those from a clock that is ahead do wait.
+   */
+  async arrivalsOf(client: Client, positions: readonly GroupPosition[]): Promise<RecordTime[]> {
+    await this.timesOf(client, positions)
+    return positions.map((position) => {
+      const record = this.#times.get(keyOf(position))
+      const ends = this.#ends.get(`${position.partition} ${position.topic}`)
+      if (record === undefined || ends === undefined) return this.#known(position)
+      const { afterMs, beforeMs } = ends.appendedBetween(record.offset)
+      return Math.max(
+        afterMs,
+        record.timestampMs < 0 && Number.isFinite(beforeMs) ? beforeMs : Math.min(beforeMs, record.timestampMs),
+      )
+    })
+  }
+
   /**
    * Returns the timestamp of the next record at each position, in the order of `positions`. Transaction markers and aborted records are
    * skipped although they occupy offsets, so a group that has committed the offset after the last real record has consumed everything.
    */
   async timesOf(client: Client, positions: readonly GroupPosition[]): Promise<RecordTime[]> {
+    for (const key of positions.map(keyOf)) if (this.#times.get(key)?.isStable === false) this.#times.delete(key)
     const unknown = new Map(
       positions.filter((position) => this.#known(position) === null).map((position) => [keyOf(position), position]),
     )
@@ -58,7 +100,7 @@ export class RecordTimes {
 
   #known(position: GroupPosition): RecordTime {
     const key = keyOf(position)
-    return this.#times.get(key) ?? ((this.#empty.get(key) ?? -1) >= position.end ? 'none' : null)
+    return this.#times.get(key)?.timestampMs ?? ((this.#empty.get(key) ?? -1) >= position.end ? 'none' : null)
   }
 
   /** Loads the timestamps. Aborted records are known only below the last stable offset, so all later records are treated as pending. */
@@ -114,7 +156,8 @@ export class RecordTimes {
       const position = waiting.get(partition)
       const firstMs = position === undefined ? null : timeIn(batch, 'first')
       if (position !== undefined && firstMs !== null) {
-        keep(this.#times, keyOf(position), firstMs)
+        const offset = Math.max(position.offset, batch.header.baseOffset)
+        keep(this.#times, keyOf(position), { timestampMs: firstMs, offset, isStable: isolation === 'read_committed' })
         waiting.delete(partition)
       }
       if (waiting.size === 0) return
@@ -128,7 +171,7 @@ interface Part {
   readonly until: number
 }
 
-function keep(known: Map<string, number>, key: string, value: number): void {
+function keep<Value>(known: Map<string, Value>, key: string, value: Value): void {
   known.delete(key)
   known.set(key, value)
   dropOldest(known, CACHED_MAX)

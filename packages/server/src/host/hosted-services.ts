@@ -11,7 +11,7 @@ import type { Broker } from '@ottla/broker'
 import { configFor, type StartOptions } from '@ottla/broker/options'
 import { servicePrincipal } from '@ottla/broker/service-principal'
 import type { OwnIdentity, Traffic } from '@ottla/service/host'
-import { BALANCER, type ServiceEntry, settingsOf } from '../services.ts'
+import { BALANCER, HEALTH, type ServiceEntry, settingsOf } from '../services.ts'
 import type { BalancerHost } from './balancer-host.ts'
 import { BrokerAccess, type ServingAddresses } from './broker-access.ts'
 import { listenerForUsers } from './client-listeners.ts'
@@ -122,7 +122,9 @@ export class HostedServices implements AsyncDisposable {
   }
 
   async metrics(): Promise<string> {
-    const ofThreads = await Promise.all(Array.from(this.#threads.values(), (thread) => thread.metrics()))
+    // The health monitor has its own metrics, and its thread is busy during a scrape.
+    const threads = this.#threads.values().filter(({ config }) => config.name !== HEALTH.name)
+    const ofThreads = await Promise.all(Array.from(threads, (thread) => thread.metrics()))
     return ofThreads.join('') + (this.#balancer?.metrics() ?? '')
   }
 

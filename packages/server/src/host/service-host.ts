@@ -6,17 +6,21 @@
 import { isMarkedRate } from '@ottla/balance/rate-mark'
 import { getOrInsert } from '@ottla/base'
 import type { HttpRequest, HttpResponse } from '@ottla/base/http'
-import { pause, systemTimers as timers } from '@ottla/base/time'
+import { SILENT_LOGGER } from '@ottla/base/logging'
+import { pause, systemClock, systemTimers as timers } from '@ottla/base/time'
 import {
   configFor,
+  type HealthScope,
   type HttpOwner,
   type HttpServices,
+  type JudgedHealth,
   NO_CONSOLE,
   type SchemaIds,
   type StartOptions,
 } from '@ottla/broker/options'
 import type { Arrival, ServiceRequest } from '@ottla/service/host'
-import { type ServiceEntry, serviceAt } from '../services.ts'
+import { HEALTH, type ServiceEntry, serviceAt } from '../services.ts'
+import type { HealthMonitor } from './health-monitor.ts'
 import type { HostedServices, ServingBrokers } from './hosted-services.ts'
 
 const text = (status: number, body: string): HttpResponse => ({ status, contentType: 'text/plain', body })
@@ -53,6 +57,8 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   #hosted: Promise<HostedServices> | null = null
   /** The value of `#hosted`, once the balancer has needed it. */
   #balancing: HostedServices | null = null
+  /** The health monitor of each broker that has been scraped. */
+  readonly #monitors = new Map<number, HealthMonitor>()
   readonly #stop = new AbortController()
   #library: Promise<typeof import('@ottla/service/host')> | null = null
   /** The allowed origins, keyed by service name. */
@@ -74,9 +80,25 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
     }
   }
 
-  /** Returns the broker options, extended so that the broker forwards its HTTP requests to this host. */
+  /** Returns the broker options, extended so that the broker forwards its HTTP requests to this host, and has its health judged here. */
   added(options: StartOptions): StartOptions {
-    return this.#services.length === 0 ? options : { ...options, services: this }
+    return {
+      ...options,
+      judgeHealth: (scope) => this.#judgeHealth(scope),
+      ...(this.#services.length > 0 && { services: this }),
+    }
+  }
+
+  async #judgeHealth(scope: HealthScope): Promise<JudgedHealth> {
+    const { HealthMonitor } = await import('./health-monitor.ts')
+    const query = async (url: string): Promise<unknown> => {
+      const hosted = this.#brokers && (await this.#open(this.#brokers))
+      if (hosted === null || this.#brokers === null) throw new Error('The broker is starting or stopping')
+      return await hosted.threadOf(HEALTH).query(url)
+    }
+    const ports = { clock: systemClock, timers, logger: this.#options.ports?.logger ?? SILENT_LOGGER }
+    const open = () => new HealthMonitor({ ...ports, query, signal: this.#stop.signal })
+    return await getOrInsert(this.#monitors, scope.brokerId, open).judge(scope)
   }
 
   /** Called once the brokers are serving. */

@@ -7,7 +7,14 @@ import { deferred } from '@ottla/base'
 import { isDebugged, parentChannel } from '@ottla/base/child-processes'
 import { NodeDisk } from '@ottla/base/disk'
 import { NodeLogger } from '@ottla/base/logging'
-import { DiskWatchdog, ExitDeadline, endProcess, memoryBytesMax, onTerminationSignal } from '@ottla/base/process'
+import {
+  DiskWatchdog,
+  ExitDeadline,
+  endProcess,
+  memoryBytesMax,
+  onTerminationSignal,
+  schedulerStats,
+} from '@ottla/base/process'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { Broker } from '@ottla/broker'
 import type { Retirement, StartOptions } from '@ottla/broker/options'
@@ -54,6 +61,7 @@ async function run({
   const logger = new NodeLogger({ clock: systemClock, ...log }, { process: name })
   const ports = {
     logger,
+    schedulerStats,
     diskWatchdog: new DiskWatchdog({ ...log, fields: { process: name } }),
     memoryBytesMax: () => memoryBytesMax() / brokers,
     ...(sharesStore ? { openStore: async () => store } : {}),

@@ -107,7 +107,7 @@ export class Supervisor implements AsyncDisposable {
       const staying = members.filter(({ role }) => role?.isRetiring !== true).length
       const supervised: readonly SupervisedBroker[] = members.map(({ waitsForFirst, ...member }, index) => {
         const mayStart = index > 0 && waitsForFirst ? firstIsReady.promise : Promise.resolve()
-        const { ports: _, services: __, ...plain } = member.options
+        const { ports: _, services: __, judgeHealth: ___, ...plain } = member.options
         const initialTopics = initialTopicsOf(options, { isLast: index === members.length - 1, brokers: staying })
         return new SupervisedBroker({
           ...common,

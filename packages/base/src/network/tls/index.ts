@@ -1,4 +1,5 @@
 /** TLS support for the Network interface, and Kafka's `ssl.*` settings. */
+export { certificateBlocks } from './ambiguous-issuers.ts'
 export { type DerValue, derValues, objectIdentifier } from './der.ts'
 export {
   clientTls,

@@ -399,10 +399,10 @@ async function endSession({ store, timers, write }: Serving, changes: Documents)
   await write(changes)
 }
 
-test('the end of a session blames a disk that has blocked the broker, and otherwise the load or the network', async () => {
+test('the end of a session blames a disk that has blocked the broker, and otherwise says who has ended it', async () => {
   for (const [slowPath, advice] of [
     ['/data/t-0', /automatically\. The disk of "\/data\/t-0" had blocked it$/],
-    [null, /check its load and network/],
+    [null, /Another broker has revoked it/],
   ] as const) {
     const one = await serving()
     one.diskWatchdog.slowPath = slowPath

@@ -9,7 +9,7 @@
  * again. It gives up the session itself while its disks hang (disk-watch.ts).
  */
 import { aborted, type Deferred, deferred } from '@ottla/base'
-import type { Logger } from '@ottla/base/logging'
+import { type Logger, taskFields } from '@ottla/base/logging'
 import { type Clock, type Timers, withTimeout } from '@ottla/base/time'
 import {
   type BrokerRegistration,
@@ -267,12 +267,12 @@ export class Registration implements AsyncDisposable {
         brokerId: broker.id,
       })
     const path = diskWatchdog?.slowPath ?? null
-    const advice =
-      path === null
-        ? 'If this recurs, check its load and network, and that the other brokers can reach its advertised.listeners'
-        : `The disk of "${path}" had blocked it`
+    const cause = this.session.lease!.isLive()
+      ? 'Another broker has revoked it. If this recurs, check that the other brokers can reach its advertised.listeners'
+      : 'It could not renew it in time. If this recurs, check the metadata store, and the network between them'
+    const advice = path === null ? cause : `The disk of "${path}" had blocked it`
     logger.warn(
-      `This broker lost its session, and its partitions failed over to other brokers. The broker will rejoin automatically. ${advice}`,
+      `This broker lost its session. Brokers that have theirs take over its partitions, and it rejoins automatically. ${advice}`,
       { event: 'session.ended', brokerId: broker.id },
     )
   }
@@ -335,9 +335,18 @@ export class Registration implements AsyncDisposable {
   async #liveLease(): Promise<Lease> {
     const held = this.session.lease
     if (held?.isLive() === true) return held
-    const { store, sessionMs } = this.#options
+    const { store, sessionMs, logger } = this.#options
     const { signal } = this.#stop
-    const lease = await retryWhileUnavailable(() => store.lease(sessionMs, { signal }), { ...this.#options, signal })
+    // The outage of the store is reported from here, because it matters once a broker cannot get a session.
+    const logFields = taskFields('metadata-store')
+    let attempts = 0
+    const request = (): Promise<Lease> => {
+      attempts++
+      return store.lease(sessionMs, { signal })
+    }
+    const lease = await retryWhileUnavailable(request, { ...this.#options, signal, logFields })
+    if (attempts > 1)
+      logger.info('The metadata store responds again', { event: 'metadata-store.reachable', ...logFields })
     this.session.renew(lease)
     return lease
   }

@@ -1,0 +1,123 @@
+/** Runs the checks of a broker's own conditions: certificates that expire, disks that fill, and strays that wait for an operator. */
+import { bytesText, decodeText } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
+import { taskFields } from '@ottla/base/logging'
+import type { Timer } from '@ottla/base/time'
+import { type MetadataStoreLocation, parseMetadataStore } from '@ottla/config'
+import type { CertificateUse, CertificateWatch, Expiry } from '../conditions/certificate-watch.ts'
+import { DiskForecast } from '../conditions/disk-forecast.ts'
+import { reasonOf, type StrayReason } from '../partition/storage/stray-rules.ts'
+import type { Assembly } from './assembly.ts'
+
+const CHECK_MS = 10_000
+/** The broker removes all other strays by itself. */
+const KEPT: readonly StrayReason[] = ['unknown-partition', 'other-lineage', 'unknown-origin']
+
+export class ConditionChecks implements Disposable {
+  readonly #parts: Assembly
+  /** Null until the broker uses a certificate, because a broker without TLS does not load that code. */
+  #certificates: CertificateWatch | null = null
+  readonly #disks: readonly DiskForecast[]
+  /** The last content of each of the store's files. It applies while a file cannot be read. */
+  readonly #files = new Map<string, string>()
+  #keptStrays = 0
+  #timer: Timer | null = null
+
+  constructor(parts: Assembly) {
+    const { ports, storage, partitions } = parts
+    this.#parts = parts
+    this.#disks = storage.directories.map((directory) => {
+      const freeBytes = (): number | null => {
+        const { usableBytes, totalBytes } = directory.space()
+        return totalBytes < 0 || this.#isReceivingReplicas()
+          ? null
+          : usableBytes - partitions.reserves.of(directory).bytes
+      }
+      return new DiskForecast({ ...ports, path: directory.path, freeBytes })
+    })
+  }
+
+  get expiries(): readonly Expiry[] {
+    return this.#certificates?.expiries ?? []
+  }
+
+  /** Checks now, and then periodically until disposal. */
+  start(): void {
+    void this.#checkCertificates()
+    for (const disk of this.#disks) disk.check()
+    this.#checkStrays()
+    this.#timer = this.#parts.ports.timers.after(CHECK_MS, () => this.start())
+  }
+
+  [Symbol.dispose](): void {
+    this.#timer?.cancel()
+  }
+
+  async #checkCertificates(): Promise<void> {
+    const { ports, config } = this.#parts
+    const uses = () => this.#certificateUses()
+    if (this.#certificates === null && uses().length > 0) {
+      const { CertificateWatch } = await import('../conditions/certificate-watch.ts')
+      this.#certificates ??= new CertificateWatch({
+        ...ports,
+        uses,
+        warningMs: config().int('certificate.expiry.warning.ms'),
+      })
+    }
+    this.#certificates?.check()
+  }
+
+  #checkStrays(): void {
+    const { partitions, image, ports } = this.#parts
+    const all = partitions.directories.flatMap((directory) => partitions.strays.knownIn(directory))
+    const kept = all.filter((stray) => KEPT.includes(reasonOf(stray, image())))
+    if (kept.length === this.#keptStrays) return
+    this.#keptStrays = kept.length
+    const task = taskFields('strays')
+    if (kept.length === 0) return ports.logger.info('No stray waits for an operator', { event: 'strays.gone', ...task })
+    const size = bytesText(kept.reduce((sum, { bytes }) => sum + bytes, 0))
+    const what =
+      kept.length === 1 ? 'A stray partition directory takes' : `${kept.length} stray partition directories take`
+    ports.logger.warn(`${what} ${size}, and will not be removed automatically. Run: ottla broker strays`, {
+      event: 'strays.kept',
+      ...task,
+    })
+  }
+
+  #isReceivingReplicas(): boolean {
+    const { partitions, brokerId } = this.#parts
+    return partitions.all().some(({ image }) => image.addingReplicas?.includes(brokerId) === true)
+  }
+
+  #certificateUses(): CertificateUse[] {
+    const { listeners, links, config } = this.#parts
+    const { cert, ca } = filesOf(parseMetadataStore(config().text('metadata.store')!))
+    return [
+      ...listeners.certificates.map(({ name, settings: { identity, trusted } }) => {
+        return { user: `listener ${name}`, chain: identity!.chain, trusted }
+      }),
+      ...links.tlsSettings().map(({ link, tls: { identity, trusted } }) => {
+        return { user: `link ${link}`, chain: identity?.chain ?? null, trusted, remedy: 'Set a new store on the link' }
+      }),
+      ...(cert === null && ca === null
+        ? []
+        : [{ user: 'metadata.store', chain: this.#read(cert), trusted: this.#read(ca) }]),
+    ]
+  }
+
+  #read(path: string | null): string | null {
+    if (path === null) return null
+    try {
+      this.#files.set(path, decodeText(this.#parts.ports.certificateFiles.readFile(path)).text)
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error
+    }
+    return this.#files.get(path) ?? null
+  }
+}
+
+function filesOf(store: MetadataStoreLocation): { readonly cert: string | null; readonly ca: string | null } {
+  if (store.type === 'postgres')
+    return { cert: store.sslClient?.cert ?? null, ca: store.sslRootCert === 'system' ? null : store.sslRootCert }
+  return (store.type === 'etcd' ? store.tls : null) ?? { cert: null, ca: null }
+}

@@ -1,0 +1,113 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { systemClock } from '@ottla/base/time'
+import { Broker } from '@ottla/broker'
+import { openClient } from '@ottla/client'
+import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { lastHour } from '../cluster/last-hour.ts'
+import { ClusterMemory } from '../cluster-memory.ts'
+import type { GroupSummary } from '../views.ts'
+import { judgeGroups } from './describe-groups.ts'
+import { groupProblems } from './group-problems.ts'
+
+const MINUTE_MS = 60_000
+const stuck = [{ topic: 't', partition: 0 }]
+
+const PROBLEMS: [group: Partial<GroupSummary>, problem: string | null][] = [
+  [{ lagSeconds: 300 }, null],
+  [{ lagSeconds: 301 }, 'warning group-late'],
+  [{ lagSeconds: 901 }, 'error group-late'],
+  [{ lagSeconds: 901, verdict: 'catching-up', caughtUpSeconds: 60 }, null],
+  [{ lagSeconds: 901, verdict: 'catching-up', caughtUpSeconds: 61 }, 'error group-late'],
+  [{ lagSeconds: 900, stuck }, 'warning group-stuck'],
+  [{ lagSeconds: 901, name: 'mails.retry-dead' }, null],
+  [{ lagSeconds: 901, protocol: 'share' }, null],
+  [{ lagSeconds: 901, protocol: 'share', stuck }, 'warning group-stuck'],
+  [{ lagSeconds: 0, verdict: 'ahead' }, 'warning group-ahead'],
+]
+
+for (const [fields, problem] of PROBLEMS) {
+  test(`the problem of ${JSON.stringify(fields)} is ${problem}`, () => {
+    const group = {
+      name: 'g',
+      state: 'Stable',
+      protocol: 'classic',
+      members: 1,
+      lag: 1,
+      lagSeconds: 0,
+      verdict: 'behind',
+    } as const
+    const found = groupProblems([{ ...group, ...fields }], 0).map(({ severity, kind }) => `${severity} ${kind}`)
+    assert.deepEqual(found, problem === null ? [] : [problem])
+  })
+}
+
+async function open(stack: AsyncDisposableStack) {
+  const { bootstrap } = stack.use(await Broker.start({ storage: 'memory', port: 0 }))
+  const client = stack.use(await openClient({ bootstrap }))
+  await createTopics(client, [{ name: 'orders', partitions: 2 }])
+  const producer = stack.use(new Producer(client))
+  const memory = new ClusterMemory()
+  const old = (minutes: number) => ({
+    partition: 1,
+    value: 'v',
+    timestampMs: systemClock.wallMs() - minutes * MINUTE_MS,
+  })
+  for (const name of ['billing', 'mails.retry-dead'])
+    await alterGroupOffsets(client, name, { offsets: [{ topic: 'orders', partition: 1, offset: 0 }] })
+  const judge = async (access = { client, memory }) => {
+    const judged = await judgeGroups(access, ['billing', 'mails.retry-dead'])
+    return judged.map(
+      ({ lagSeconds, problem }) => `${Math.floor(lagSeconds! / 60)} min, ${problem?.severity ?? 'no problem'}`,
+    )
+  }
+  return { client, memory, old, judge, send: (minutes: number) => producer.send('orders', old(minutes)) }
+}
+
+test('a new judge knows how long a record has waited, but one that saw it arrive ignores an old timestamp', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { client, judge, send } = await open(stack)
+  await judge()
+  await send(20)
+  assert.deepEqual(await judge(), ['0 min, no problem', '0 min, no problem'])
+  assert.deepEqual(await judge({ client, memory: new ClusterMemory() }), ['20 min, error', '20 min, no problem'])
+})
+
+test('a record with a future timestamp has waited since it was first seen', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { memory, judge, send } = await open(stack)
+  await send(-30)
+  memory.recordTimes.observe([{ topic: 'orders', partition: 1, endOffset: 1 }], systemClock.wallMs() - 7 * MINUTE_MS)
+  assert.equal((await judge())[0], '7 min, warning')
+})
+
+test('the record of an open transaction waits until the transaction aborts', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { client, old, judge } = await open(stack)
+  await using till = new Producer(client, { transactionalId: 'till' })
+  const seen: string[] = []
+  const aborted = till.transaction(async (transaction) => {
+    await transaction.send('orders', old(20))
+    seen.push((await judge())[0]!)
+    throw new Error('planted')
+  })
+  await assert.rejects(aborted, /planted/)
+  // The next transaction begins only after the markers of this one are written.
+  await till.transaction(async (transaction) => void (await transaction.send('orders', { partition: 0, value: 'v' })))
+  assert.deepEqual([...seen, (await judge())[0]], ['20 min, error', '0 min, no problem'])
+})
+
+test('the last hour counts each record once, in the minute of its timestamp', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { client, memory, send } = await open(stack)
+  for (const minutes of [90, 40, 10, 10]) await send(minutes)
+  const { traffic, groups } = await lastHour({ client, memory }, ['billing'])
+  const counts = traffic!.recordsPerSecond.map((rate) => Math.round(60 * rate))
+  const sum = (some: number[]) => some.reduce((all, one) => all + one, 0)
+  assert.deepEqual([sum(counts.slice(15, 25)), sum(counts.slice(45, 55)), sum(counts)], [1, 2, 3])
+  assert.deepEqual(
+    groups.map(({ name, history }) => [name, history.partitions[0]!.lag.at(-1)]),
+    [['billing', 4]],
+  )
+})
