@@ -361,6 +361,16 @@ export interface SubjectEntry {
   readonly deleted?: boolean
 }
 
+/** An element of `GET /subject-figures?name=A&name=B`: the details of a visible row. */
+export interface SubjectFigures {
+  readonly name: string
+  /** The type and the number of the latest version. */
+  readonly type: string
+  readonly version: number
+  /** Null if the registry does not report it. */
+  readonly compatibility: string | null
+}
+
 /** The response of `GET /subjects/NAME`. */
 export interface SubjectDetail {
   readonly name: string

@@ -1,4 +1,4 @@
-/** The list of ACLs. */
+/** The list of ACLs, grouped by principal. */
 import { h, type JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { AclEntry } from '../api.ts'
@@ -28,7 +28,8 @@ export function AclsTab(): JSX.Element {
     () => sorted.filter((acl) => isFound(acl, { principal, type, resource })),
     [sorted, principal, type, resource],
   )
-  const columns = useMemo(() => columnsOf(t, { refusal, remove: setOpen }), [t, refusal])
+  const groups = useMemo(() => Map.groupBy(rows, (acl) => acl.principal), [rows])
+  const columns = useMemo(() => columnsOf(t, { refusal, groups, remove: setOpen }), [t, refusal, groups])
   if (failure?.code === 'SECURITY_DISABLED') return h('p', { class: 'empty' }, t.noAuthorizer)
   if (data === null) return h(Waiting, { failure, retry: reload })
   const dialog = { onClose: () => setOpen(null), onDone: reload }
@@ -59,6 +60,7 @@ export function AclsTab(): JSX.Element {
       rows,
       columns,
       rowKey: (entry) => JSON.stringify(entry),
+      rowClass: (acl) => (groups.get(acl.principal)![0] === acl ? 'first' : 'further'),
       empty: data.length === 0 ? t.noAcls : t.aclForm.noMatch,
     }),
     open === 'add' ? h(AddAclsDialog, dialog) : null,
@@ -78,12 +80,13 @@ function byPrincipal(a: AclEntry, b: AclEntry): number {
   return key === undefined ? 0 : a[key] < b[key] ? -1 : 1
 }
 
-interface Removal {
+interface ColumnContext {
+  readonly groups: ReadonlyMap<string, readonly AclEntry[]>
   readonly refusal: string | null
   readonly remove: (acl: AclEntry) => void
 }
 
-function columnsOf(t: Texts, { refusal, remove }: Removal): Column<AclEntry>[] {
+function columnsOf(t: Texts, { refusal, groups, remove }: ColumnContext): Column<AclEntry>[] {
   const right = ({ allow, operation }: AclEntry): JSX.Element =>
     h(Status, { level: allow ? 'good' : 'bad' }, `${allow ? t.allow : t.deny} ${operationName(operation)}`)
   return [
@@ -91,8 +94,12 @@ function columnsOf(t: Texts, { refusal, remove }: Removal): Column<AclEntry>[] {
       id: 'principal',
       title: t.principal,
       phone: 'name',
-      cell: ({ principal }) => h(Whole, { text: principal }),
-      order: ({ principal }) => principal,
+      cell: (acl) => {
+        const [first, ...others] = groups.get(acl.principal)!
+        const count =
+          acl === first && others.length > 0 ? h('span', { class: 'tag' }, t.aclCount(others.length + 1)) : null
+        return h('span', { class: 'named' }, h(Whole, { text: acl.principal }), count)
+      },
     },
     {
       id: 'right',
@@ -100,14 +107,12 @@ function columnsOf(t: Texts, { refusal, remove }: Removal): Column<AclEntry>[] {
       width: '12rem',
       phone: 'fact',
       cell: right,
-      order: ({ allow, operation }) => `${allow} ${operation}`,
     },
     {
       id: 'resource',
       title: t.resource,
       phone: 'fact',
       cell: (acl) => h(Whole, { text: resourceText(acl, t) }),
-      order: ({ resourceType, resourceName }) => `${resourceType} ${resourceName}`,
     },
     {
       id: 'host',

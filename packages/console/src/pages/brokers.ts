@@ -198,7 +198,7 @@ function Disks({ disks }: Pick<BrokerSummary, 'disks'>): JSX.Element {
   return h(
     'span',
     { class: 'disk', title: path },
-    h('meter', { min: 0, max: 1, low: DISK_SHARE_LOW, value: 1 - share, 'aria-label': t.diskUsed }),
+    h('meter', { min: 0, max: 1, low: DISK_SHARE_LOW, value: share, 'aria-label': t.diskFree }),
     share < DISK_SHARE_LOW ? h(Icon, { name: 'bad', label: t.diskLow }) : null,
     format.bytes(freeBytes),
   )

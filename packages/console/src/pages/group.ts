@@ -83,8 +83,8 @@ function GroupView({ group }: { group: Group }): JSX.Element {
           : h(
               'p',
               { key: reason, class: 'verdict' },
-              h(Status, { level: 'warning' }, reason === 'no-history' && isLate(group) ? t.lagging : t.unknown),
-              ' ',
+              // The group has one state, which is that of the lists.
+              verdict === null ? [h(Status, { level: 'warning' }, isLate(group) ? t.lagging : t.unknown), ' '] : null,
               t.unknownSentences[reason](length),
             ),
     ),

@@ -34,9 +34,10 @@ export interface LineChartProps {
   readonly label: string
   readonly timesMs: readonly number[]
   readonly lines: readonly Line[]
+  readonly height?: number
 }
 
-export function LineChart({ label, timesMs, lines }: LineChartProps): JSX.Element {
+export function LineChart({ label, timesMs, lines, height = HEIGHT }: LineChartProps): JSX.Element {
   const { format } = useConsole()
   const [width, setWidth] = useState(WIDTH_FIRST)
   const [chosen, setChosen] = useState<number | null>(null)
@@ -51,7 +52,7 @@ export function LineChart({ label, timesMs, lines }: LineChartProps): JSX.Elemen
   const [from, to] = [timesMs[0] ?? 0, timesMs[last] ?? 1]
   const inner = width - MARGIN.left - MARGIN.right
   const x = (index: number): number => MARGIN.left + ((timesMs[index]! - from) / Math.max(1, to - from)) * inner
-  const y = (value: number): number => MARGIN.top + (1 - value / highest) * (HEIGHT - MARGIN.top - MARGIN.bottom)
+  const y = (value: number): number => MARGIN.top + (1 - value / highest) * (height - MARGIN.top - MARGIN.bottom)
   const pointed = (event: MouseEvent): void => {
     const at = event.clientX - box.current!.getBoundingClientRect().left
     const distances = timesMs.map((_, index) => Math.abs(x(index) - at))
@@ -83,7 +84,7 @@ export function LineChart({ label, timesMs, lines }: LineChartProps): JSX.Elemen
       },
       h(
         'svg',
-        { width, height: HEIGHT, 'aria-hidden': true },
+        { width, height, 'aria-hidden': true },
         [0, 0.5, 1].map((share) =>
           h(
             'g',
@@ -99,7 +100,7 @@ export function LineChart({ label, timesMs, lines }: LineChartProps): JSX.Elemen
         marks.map((index) =>
           h(
             'text',
-            { key: index, x: x(index), y: HEIGHT - 6, 'text-anchor': anchorOf(index, last) },
+            { key: index, x: x(index), y: height - 6, 'text-anchor': anchorOf(index, last) },
             format.clock(timesMs[index]!),
           ),
         ),
@@ -111,7 +112,7 @@ export function LineChart({ label, timesMs, lines }: LineChartProps): JSX.Elemen
           .toReversed(),
         chosen === null || timesMs.length === 0
           ? null
-          : h('path', { class: 'cursor', d: `M${x(chosen)} ${MARGIN.top}V${HEIGHT - MARGIN.bottom}` }),
+          : h('path', { class: 'cursor', d: `M${x(chosen)} ${MARGIN.top}V${height - MARGIN.bottom}` }),
       ),
     ),
     h(

@@ -4,14 +4,23 @@
  */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { ClusterOverview, GroupSummary, GroupsBehind, MirrorSummary, TopicFigures, TopicSummary } from '../api.ts'
+import type {
+  ClusterOverview,
+  GroupSummary,
+  GroupsBehind,
+  MirrorSummary,
+  Problem,
+  TopicFigures,
+  TopicSummary,
+} from '../api.ts'
 import { HttpError } from './api-client.ts'
 import { nowMs } from './browser.ts'
 import { Connect } from './connect.ts'
 import { addressOf, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { FirstSteps, isFirstVisit } from './first-steps.ts'
-import { GroupState } from './groups.ts'
+import { GroupState, isLate, lagText } from './groups.ts'
+import { LastHourCharts } from './last-hour.ts'
 import { Spark } from './line-chart.ts'
 import { MovesNotice } from './moves.ts'
 import { Icon, LoadingPage } from './parts.ts'
@@ -53,11 +62,17 @@ export function OverviewPage(): JSX.Element {
   usePageTitle(t.overview)
   const rates = useRateHistory(cluster)
   if (cluster === null) return h(LoadingPage, { title: t.overview })
+  const problems = [...cluster.problems, ...(groups?.problems ?? [])]
+  problems.sort((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
   return h(
     'div',
     { class: 'page overview' },
     // Hide the health panel while the data is stale. The page layout already shows how long the broker has been unresponsive.
-    isOld ? null : h(Health, { cluster, groups: failure === null ? groups : failure }),
+    isOld
+      ? null
+      : h(Health, { problems, isPartial: cluster.partial === true, groups: failure === null ? groups : failure }),
+    isFirst ? null : h(LastHourCharts, {}),
+    isOld || problems.length === 0 ? null : h(Problems, { problems }),
     h(MovesNotice, {}),
     isFirst ? h(FirstSteps, { topics: topics ?? [] }) : h(Tiles, { cluster, groups, rates }),
     h(
@@ -78,9 +93,9 @@ export function OverviewPage(): JSX.Element {
 function withUnjudged({ unjudged, ...groups }: GroupsBehind): GroupsBehind {
   if (unjudged === undefined) return groups
   const furthest = [...groups.furthest, ...unjudged.furthest].toSorted((a, b) => (b.lag ?? 0) - (a.lag ?? 0))
-  const { total, counted, behind } = groups
+  const { counted, behind } = groups
   return {
-    total,
+    ...groups,
     counted: counted + unjudged.late,
     behind: behind + unjudged.late,
     furthest: furthest.slice(0, OWN_ROWS_MAX),
@@ -88,13 +103,14 @@ function withUnjudged({ unjudged, ...groups }: GroupsBehind): GroupsBehind {
 }
 
 interface HealthProps {
-  readonly cluster: ClusterOverview
+  readonly problems: readonly Problem[]
+  readonly isPartial: boolean
   /** The lagging groups or the error from fetching them. Null until the first response. */
   readonly groups: GroupsBehind | HttpError | null
 }
 
 /** The cluster is reported as healthy only if every check has completed. */
-function Health({ cluster: { problems, partial: isPartial = false }, groups }: HealthProps): JSX.Element {
+function Health({ problems, isPartial, groups }: HealthProps): JSX.Element {
   const { t } = useConsole()
   const hidesCommits = useIsHidden('commits')
   if (problems.length === 0) {
@@ -111,22 +127,30 @@ function Health({ cluster: { problems, partial: isPartial = false }, groups }: H
       h('span', null, isPartial ? t.visibleWell : t.clusterWell, ' ', link),
     )
   }
-  const worst = problems[0]!.severity
+  return h('h1', { class: `health ${problems[0]!.severity}` }, h(Icon, { name: 'bad' }), t.needsYou(problems.length))
+}
+
+function Problems({ problems }: { problems: readonly Problem[] }): JSX.Element {
+  const { t, format } = useConsole()
   return h(
     'section',
     { class: 'problems' },
-    h('h1', { class: `health ${worst}` }, h(Icon, { name: 'bad' }), t.needsYou(problems.length)),
     h(
       'ul',
       null,
       problems.map((problem) => {
-        const { severity, page } = problem
+        const { severity, page, sinceMs = null } = problem
         const { message, advice } = problemText(problem, t)
         return h(
           'li',
           { key: message, class: severity },
           h('strong', null, message),
-          h('span', null, advice),
+          h(
+            'span',
+            null,
+            sinceMs === null ? null : `${t.lasting(format.span(Math.max(0, nowMs() - sinceMs)))} `,
+            advice,
+          ),
           page === null ? null : h('a', { href: page.replace(/^\//, '') || './' }, t.look),
         )
       }),
@@ -203,7 +227,7 @@ function Tiles({ cluster, groups, rates }: TilesProps): JSX.Element {
           },
           share === null
             ? null
-            : h('meter', { min: 0, max: 1, low: DISK_SHARE_LOW, value: 1 - share, 'aria-label': t.diskUsed }),
+            : h('meter', { min: 0, max: 1, low: DISK_SHARE_LOW, value: share, 'aria-label': t.diskFree }),
           share === null ? null : t.diskShare(Math.round(100 * share), format.bytes(fullest!.totalBytes)),
         ),
     h(
@@ -297,17 +321,23 @@ function OwnGroups({ groups }: { groups: GroupsBehind | null }): JSX.Element | n
 }
 
 function Furthest({ title, groups }: { title: string; groups: readonly GroupSummary[] }): JSX.Element {
-  const { t } = useConsole()
-  const rows = groups.map((group) => ({ name: group.name, state: h(GroupState, { group }), lag: group.lag }))
+  const { t, format } = useConsole()
+  const stateOf = (group: GroupSummary) =>
+    group.verdict === null && !isLate(group) ? h('span', { class: 'dim' }, t.unknown) : h(GroupState, { group })
+  const rows = groups.map((group) => ({ name: group.name, state: stateOf(group), lag: lagText(group, format) }))
   return h(LaggingGroups, { title, kind: 'groups', name: t.group, rows })
 }
 
 function Mirrors({ mirrors, isOld }: { mirrors: readonly MirrorSummary[]; isOld: boolean }): JSX.Element {
-  const { t } = useConsole()
+  const { t, format } = useConsole()
   const rows = mirrors.map(({ topic, error, behind }) => {
     const lag = isOld ? null : behind
     const running = lag === null ? h('span', { class: 'dim' }, t.unknown) : t.mirrorCopies
-    return { name: topic, state: error === null ? running : h('span', { title: error }, t.mirrorStopped), lag }
+    return {
+      name: topic,
+      state: error === null ? running : h('span', { title: error }, t.mirrorStopped),
+      lag: format.count(lag),
+    }
   })
   return h(LaggingGroups, { title: t.mirrors, kind: 'topics', name: t.topic, rows })
 }
@@ -315,7 +345,7 @@ function Mirrors({ mirrors, isOld }: { mirrors: readonly MirrorSummary[]; isOld:
 interface LaggingRow {
   readonly name: string
   readonly state: ComponentChildren
-  readonly lag: number | null
+  readonly lag: string
 }
 
 function LaggingGroups(props: {
@@ -324,7 +354,7 @@ function LaggingGroups(props: {
   readonly name: string
   readonly rows: readonly LaggingRow[]
 }): JSX.Element {
-  const { t, format } = useConsole()
+  const { t } = useConsole()
   return h(
     'section',
     null,
@@ -344,7 +374,7 @@ function LaggingGroups(props: {
           width: '7rem',
           kind: 'number',
           phone: 'fact',
-          cell: ({ lag }) => format.count(lag),
+          cell: ({ lag }) => lag,
         },
       ],
     }),

@@ -10,7 +10,15 @@ test('translates server messages that have a code into the language of the page'
   const denied = new HttpError('Not authorized to read "a"', { status: 403, code: 'TOPIC_AUTHORIZATION_FAILED' })
   assert.equal(failureText(denied, english), 'Not authorized to read "a" (TOPIC_AUTHORIZATION_FAILED)')
   assert.equal(failureText(denied, chinese), '你没有访问此主题的权限。 (TOPIC_AUTHORIZATION_FAILED)')
-  const texts = { message: 'Broker 2 cannot be reached.', advice: 'Start it.', page: null, severity: 'error' } as const
+  const texts = {
+    kind: 'brokers-missing',
+    subject: 'broker 2',
+    sinceMs: null,
+    message: 'Broker 2 cannot be reached.',
+    advice: 'Start it.',
+    page: null,
+    severity: 'error',
+  } as const
   const problem = { ...texts, code: 'brokers-missing', values: { broker: '2' } } as const
   assert.equal(problemText(problem, english).message, texts.message)
   assert.equal(problemText(problem, chinese).message, '无法连接 broker 2。')

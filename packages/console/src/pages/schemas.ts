@@ -1,10 +1,10 @@
 /** The Schemas pages: the subjects of the registry, and the versions of one subject with their differences. */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import type { RegistrySummary, SchemaVersion, SubjectDetail, SubjectEntry } from '../api.ts'
+import type { RegistrySummary, SchemaVersion, SubjectDetail, SubjectEntry, SubjectFigures } from '../api.ts'
 import { ChangeButton } from './change-dialog.ts'
 import { addressOf, apiPath, useConsole } from './console-context.ts'
-import { type Loaded, useData } from './data.ts'
+import { type Loaded, useData, useStats } from './data.ts'
 import { Caution, Code, Copy, Field, fact, inputOf, Waiting } from './parts.ts'
 import { useRefusal } from './permissions.ts'
 import { CompatibilityDialog, DeleteSchemaDialog, isDeleted, subjectNeed } from './schema-changes.ts'
@@ -101,8 +101,11 @@ function NoSubjects(): JSX.Element {
 }
 
 function SubjectTable({ rows, filter }: { rows: readonly SubjectEntry[]; filter: string }): JSX.Element {
-  const { t } = useConsole()
+  const { t, format } = useConsole()
+  const [stats, setVisible] = useStats<SubjectFigures>('subject-figures')
+  const typeText = (type = '–'): string => TYPE_NAMES.get(type) ?? type
   return table<SubjectEntry>({
+    onVisible: setVisible,
     label: t.schemas,
     rows,
     rowKey: ({ name }) => name,
@@ -124,6 +127,26 @@ function SubjectTable({ rows, filter }: { rows: readonly SubjectEntry[]; filter:
         title: t.topic,
         phone: 'fact',
         cell: ({ topic }) => topic ?? h('span', { class: 'nothing' }, '–'),
+      },
+      {
+        id: 'type',
+        title: t.schemaType,
+        width: '8rem',
+        phone: 'end',
+        cell: ({ name }) => typeText(stats.get(name)?.type),
+      },
+      {
+        id: 'version',
+        title: t.latestVersion,
+        width: '8rem',
+        kind: 'number',
+        cell: ({ name }) => format.count(stats.get(name)?.version),
+      },
+      {
+        id: 'level',
+        title: t.compatibility,
+        width: '13rem',
+        cell: ({ name }) => stats.get(name)?.compatibility ?? '–',
       },
     ],
   })

@@ -90,13 +90,28 @@ export const chinese: Texts = {
           ? '请查看该 broker 的日志并重新启动它。在此期间，其他 broker 会接管它的分区。'
           : '请检查该主机及其网络，然后启动其上的 broker。在此期间，其他主机会接管它的分区。',
     }),
-    'brokers-silent': ({ broker }) => ({
-      message: `Broker ${broker} 没有响应。`,
-      advice: '请检查它的机器、网络、advertised.listeners 和日志。其他 broker 稍后会接管它的分区。',
+    'brokers-silent': ({ broker, reason }) => ({
+      message: reason === undefined ? `Broker ${broker} 没有响应。` : `无法查询 broker ${broker}：${reason}`,
+      advice:
+        reason !== undefined
+          ? '请检查它的证书、listener 配置和日志。'
+          : '请检查它的机器、网络、advertised.listeners 和日志。其他 broker 稍后会接管它的分区。',
     }),
     'task-failing': ({ broker, task, reason }) => ({
       message: `Broker ${broker} 的后台任务 ${task} 失败：${reason}`,
       advice: task === 'link' ? '请运行 ottla link describe。' : '请查看该 broker 的日志。',
+    }),
+    'group-stuck': ({ group, topic }) => ({
+      message: `消费组“${group}”在主题“${topic}”上没有进展。`,
+      advice: '请检查消费者是否在运行，以及其日志中是否有反复失败的消息。',
+    }),
+    'group-late': ({ group, minutes }) => ({
+      message: `消费组“${group}”落后 ${minutes} 分钟。`,
+      advice: '请增加消费者，或查明它们变慢的原因。',
+    }),
+    'group-ahead': ({ group }) => ({
+      message: `消费组“${group}”提交的 offset 超出了分区末尾，可能会跳过消息。`,
+      advice: '请停止它的消费者，然后运行 ottla group reset-offsets。',
     }),
     'on-hold': () => ({
       message:
@@ -133,7 +148,12 @@ export const chinese: Texts = {
   recordsIn: '消息',
   notMeasured: '尚未测得',
   diskFree: '可用磁盘空间',
-  diskUsed: '已用磁盘空间',
+  lasting: (span) => `已持续 ${span}。`,
+  trafficOverTime: '最近一小时的流量',
+  withoutPartitions: (count) => `消息/秒，不含 ${count} 个没有 leader 的分区`,
+  tooManyPartitions: '此集群的分区太多，无法绘制该图表。请使用 Grafana 仪表板。',
+  historyUnavailable: '暂时无法读取历史数据。',
+  noLagHistory: '没有已知积压量的消费组。',
   diskLow: '空间不足',
   diskShare: (percent, total) => `占 ${total} 的 ${percent}%`,
   groupsBehind: '落后的消费组',
@@ -177,6 +197,7 @@ export const chinese: Texts = {
   records: '消息',
   recordsPerSecond: '消息/秒',
   newestRecord: '最新消息',
+  cleanupPolicy: '清理策略',
   kept: '保留',
   forever: '永久',
   lastOfKey: '日志压缩',
@@ -558,6 +579,7 @@ export const chinese: Texts = {
   schemaVersion: '版本',
   schemaId: 'Schema ID',
   schemaType: '类型',
+  latestVersion: '最新版本',
   compatibility: '兼容性',
   compareWith: '对比版本',
   noComparison: '无',
@@ -622,6 +644,7 @@ export const chinese: Texts = {
   users: '用户',
   quotas: '配额',
   principal: '主体',
+  aclCount: (count) => `${count} 条 ACL`,
   allowed: '规则',
   allow: '允许',
   deny: '拒绝',

@@ -40,7 +40,7 @@ export function TopicsPage(): JSX.Element {
   const [stars, toggleStar] = useStars()
   const [stats, setVisible] = useStats<TopicFigures>('topic-figures')
   const hidesRetention = stats.size > 0 && stats.values().every(({ retentionMs }) => retentionMs === null)
-  const omitted = [...(useIsHidden('brokers') ? ['size'] : []), ...(hidesRetention ? ['kept'] : [])]
+  const omitted = [...(useIsHidden('brokers') ? ['size'] : []), ...(hidesRetention ? ['cleanup', 'kept'] : [])]
   usePageTitle(t.topics)
   const count = useMemo(
     () => (topics ?? []).filter((topic) => withInternal || !isInternal(topic)).length,
@@ -185,6 +185,7 @@ function columnsOf({ t, format, stats, topics, stars, toggleStar }: ColumnContex
         )
       },
     },
+    { id: 'cleanup', title: t.cleanupPolicy, width: '8rem', cell: ({ name }) => stats.get(name)?.cleanupPolicy ?? '–' },
     { id: 'kept', title: t.kept, width: '6.5rem', cell: ({ name }) => h(Retention, { stats: stats.get(name) }) },
   ]
 }
@@ -218,7 +219,7 @@ export function RecordCount({
 }): JSX.Element {
   const { t, format } = useConsole()
   const text = format.count(stats?.records)
-  if (stats === undefined || stats.exact || stats.records === null) return h('span', null, text)
+  if (stats === undefined || stats.exact || !stats.records) return h('span', null, text)
   return h('span', { title: t.atMostExplained }, isShort ? `≤ ${text}` : t.atMost(text))
 }
 
@@ -226,13 +227,8 @@ export function RecordCount({
 export function Retention({ stats }: { stats: TopicFigures | undefined }): JSX.Element {
   const { t, format } = useConsole()
   if (stats === undefined || stats.retentionMs === null) return h('span', null, '–')
-  const isForever = Number(stats.retentionMs) < 0 || stats.cleanupPolicy === 'compact'
-  const text = isForever ? t.forever : format.span(Number(stats.retentionMs))
-  return h(
-    'span',
-    { title: stats.cleanupPolicy ?? '' },
-    stats.cleanupPolicy?.includes('compact') === true ? t.lastOfKey : text,
-  )
+  const text = Number(stats.retentionMs) < 0 ? t.forever : format.span(Number(stats.retentionMs))
+  return h('span', { title: stats.cleanupPolicy ?? '' }, stats.cleanupPolicy === 'compact' ? t.lastOfKey : text)
 }
 
 /** The topics pinned in this browser. */

@@ -9,7 +9,7 @@ import {
   worstState,
 } from '@ottla/client/admin'
 import { CLUSTER, onTopic } from '@ottla/insight/access'
-import { type Access, allTopics, RESPONSE_MS_MAX, readCluster } from '@ottla/insight/cluster'
+import { type Access, allTopics, lastHour, RESPONSE_MS_MAX, readCluster } from '@ottla/insight/cluster'
 import type { ClusterOverview, MirrorSummary } from '../../api.ts'
 import type { ApiContext, Route } from './route.ts'
 
@@ -20,6 +20,21 @@ export const CLUSTER_ROUTES: readonly Route[] = [
     summary: 'Describe the cluster, its brokers and its current problems',
     gives: 'ClusterOverview',
     handle: async (_, context) => await context.memory.shared('overview', () => overview(context)),
+  },
+  {
+    method: 'GET',
+    path: '/last-hour',
+    summary: 'Get the traffic of the last hour, and the lag of the groups that lag most',
+    gives: 'LastHour',
+    handle: async (_, { client, memory }) =>
+      await memory.shared('last-hour', async () => {
+        const behind = await memory.shared('groups-behind', () => memory.groups.laggingGroups({ client, memory }))
+        const groups = behind.furthest.filter(({ lag, protocol }) => lag !== null && protocol !== 'share')
+        return await lastHour(
+          { client, memory },
+          groups.map(({ name }) => name),
+        )
+      }),
   },
   {
     method: 'GET',

@@ -39,7 +39,8 @@ test('reports the lag of a group in records and in seconds', async () => {
   const { lagSeconds, ...rest } = summary!
   // The group is reported as stopped despite its recent commit, because it has no members.
   const verdict = 'stopped'
-  assert.deepEqual(rest, { name: 'billing', state: 'Empty', protocol: 'classic', members: 0, lag: 3, verdict })
+  const stuck = [{ topic: 'orders', partition: 0 }]
+  assert.deepEqual(rest, { name: 'billing', state: 'Empty', protocol: 'classic', members: 0, lag: 3, verdict, stuck })
   assert.ok(lagSeconds! >= 3_480 && lagSeconds! < 3_600, `${lagSeconds}`)
   const { offsets } = await console.get<Group>('/groups/billing')
   assert.deepEqual(

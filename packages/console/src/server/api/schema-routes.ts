@@ -18,7 +18,14 @@ import {
 } from '@ottla/client/registry'
 import { NoRegistryError } from '@ottla/insight/records'
 import { HttpError } from '@ottla/service'
-import type { RegistrySummary, SchemaCheck, SchemaVersion, SubjectDetail, SubjectEntry } from '../../api.ts'
+import type {
+  RegistrySummary,
+  SchemaCheck,
+  SchemaVersion,
+  SubjectDetail,
+  SubjectEntry,
+  SubjectFigures,
+} from '../../api.ts'
 import { requirePermissions } from '../required-permissions.ts'
 import {
   changeSubject,
@@ -39,6 +46,9 @@ const LEVELS = ['BACKWARD', 'FORWARD', 'FULL'].flatMap((level) => [level, `${lev
 /** The limits of the built-in registry. */
 const SCHEMA_BYTES_MAX = 4 * 1024 * 1024
 const REFERENCES_MAX = 1_000
+const FIGURES_MAX = 100
+/** The number of subjects that are read from the registry at once. */
+const CONCURRENT_READS_MAX = 8
 const WITH_DELETED = { deleted: 'true: include what is soft-deleted' }
 const PERMANENT = { permanent: 'true: permanently delete what is already soft-deleted' }
 
@@ -73,6 +83,14 @@ export const SCHEMA_ROUTES: readonly Route[] = [
     query: WITH_DELETED,
     gives: 'SubjectEntry[]',
     handle: ({ query }, context) => listSubjects(context, query.get('deleted') === 'true'),
+  },
+  {
+    method: 'GET',
+    path: '/subject-figures',
+    summary: `Get the type, latest version and compatibility level of at most ${FIGURES_MAX} subjects. Omits those that cannot be read`,
+    query: { name: 'A subject; may be repeated' },
+    gives: 'SubjectFigures[]',
+    handle: ({ query }, context) => subjectFigures(context, query.getAll('name')),
   },
   {
     method: 'GET',
@@ -170,6 +188,25 @@ async function listSubjects(context: ApiContext, withDeleted: boolean): Promise<
   if (!isFiltered(context)) return entries
   const topics = new Set<string | null>((await listTopics(context.client)).map(({ name }) => name))
   return entries.filter(({ topic }) => topics.has(topic))
+}
+
+async function subjectFigures(context: ApiContext, names: readonly string[]): Promise<SubjectFigures[]> {
+  if (names.length > FIGURES_MAX) throw new HttpError(400, `Request at most ${FIGURES_MAX} subjects`)
+  // Only the listed subjects are read, so that a poll causes no denied request.
+  const listed = new Set((await listSubjects(context, false)).map(({ name }) => name))
+  const wanted = names.filter((name) => listed.has(name))
+  const read = async (name: string): Promise<SubjectFigures[]> => {
+    const latest = await context
+      .registry!.requestObject({ path: `${subjectPath(name)}/versions/latest` })
+      .catch(() => null)
+    if (latest === null) return []
+    const compatibility = await levelOf(context.registry!, name)
+    return [{ name, type: String(latest['schemaType'] ?? 'AVRO'), version: Number(latest['version']), compatibility }]
+  }
+  const found: SubjectFigures[] = []
+  for (let from = 0; from < wanted.length; from += CONCURRENT_READS_MAX)
+    found.push(...(await Promise.all(wanted.slice(from, from + CONCURRENT_READS_MAX).map(read))).flat())
+  return found
 }
 
 async function describeSubject(
