@@ -27,6 +27,14 @@ const PARTS = '[NAME…] [--transcript FILE]'
 
 export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   {
+    name: 'alerts',
+    path: 'chaos/alerts/run.ts',
+    usage: '[WORD…]',
+    summary: 'Lets Prometheus watch four brokers: ordinary life must fire no alert, and each of 14 faults its own',
+    needs: ['root', 'prometheus', 'etcd', 'kcat'],
+    duration: '30 min',
+  },
+  {
     name: 'audit-schema',
     path: 'compat/audit-schema.ts',
     summary: 'Validates every kind of audit event against the JSON Schemas of OCSF',
