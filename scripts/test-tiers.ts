@@ -283,6 +283,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
   // Besides these files, this tier repeats the files of other tiers that have more seeds or inputs for a long run.
   long: [
     { files: ['tests/chaos/upgrade/after-crash'], cores: 0.7 },
+    { files: ['tests/chaos/upgrade/rolling-restart', 'tests/compat/kafka-rolling-restart'] },
     { files: ['tests/chaos/upgrade/hosts', 'tests/chaos/upgrade/powers'] },
     { files: ['packages/bench/src/drill/drill'], cores: 2 },
     { files: ['tests/compat/released-programs', 'tests/chaos/upgrade/streams-state'] },

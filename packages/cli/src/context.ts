@@ -25,6 +25,8 @@ export interface CommandContext {
   readonly environment?: { readonly [name: string]: string | undefined }
   /** Reads a line without echoing it. Absent if standard input is not a terminal. */
   readonly readSecretLine?: () => Promise<string>
+  /** See `runShellCommand`. */
+  readonly runShell?: (command: string, variables: Readonly<Record<string, string>>) => Promise<string | null>
   /** Limits the time of the process's shutdown. Absent if the command does not own its process. */
   readonly exitDeadline?: (options: ExitDeadlineOptions) => ExitDeadline
   /** Opens a line editor. Absent if standard input is not a terminal. */

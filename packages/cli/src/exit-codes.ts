@@ -47,6 +47,7 @@ const CODES: Readonly<Record<string, number>> = {
   EACCES: EXIT_DENIED,
   AuthenticationError: EXIT_DENIED,
   DeniedError: EXIT_DENIED,
+  HiddenTopicsError: EXIT_DENIED,
   NotFoundError: EXIT_NOT_FOUND,
 }
 

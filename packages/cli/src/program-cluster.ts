@@ -71,12 +71,40 @@ export function addCluster(program: Command, run: Runner): void {
     .argument('[broker...]', 'broker ids', brokerIds)
     .option('--host <name>', 'drain all brokers of this host')
     .action((brokers, options) => run(async (context) => (await load()).drain(context, brokers, options)))
+  addRestart(cluster, run)
   addClusterChanges(cluster, run)
   addRecover(cluster, run)
 }
 
 function brokerList(text: string, previous: readonly number[] = []): number[] {
   return [...previous, ...text.split(',').map(wholeUpTo(BROKER_ID_MAX, 0))]
+}
+
+const ALLOW_UNAVAILABLE =
+  'accept that partitions with too few replicas, such as a single one, are unavailable meanwhile'
+
+const RESTART_HELP = `
+The shell runs the command for one broker after another, with HOST, BROKER_ID, BROKER_IDS and RACK in its environment.
+Put it in single quotes: --command 'ssh "$HOST" systemctl restart ottla'
+A broker restarts when every partition keeps min.insync.replicas without it. The controller is last.
+After a failure or an interruption, repeat the command with the brokers that it lists.`
+
+function addRestart(cluster: Command, run: Runner): void {
+  brokerCommand(cluster, 'restart', 'show the order of a rolling restart; --execute runs your command for each broker')
+    .argument('[broker...]', 'broker ids (default: all running brokers)', brokerIds)
+    .option('--command <command>', 'the shell command that restarts one broker')
+    .option('--execute', 'restart the brokers')
+    .option('--by-host', 'run the command once for all brokers of a host; this is the default with brokers.per.host')
+    .option('--allow-unavailable', ALLOW_UNAVAILABLE)
+    .option(
+      '--timeout <duration>',
+      'how long to wait until a broker may stop, or is back (default: PT30M)',
+      parseDuration,
+    )
+    .addHelpText('after', RESTART_HELP)
+    .action((brokers, options) =>
+      run(async (context) => (await import('./commands/restart.ts')).restart(context, brokers, options)),
+    )
 }
 
 const RECOVER_HELP = `
@@ -161,6 +189,15 @@ export function addBroker(program: Command, run: Runner): void {
     .argument('[broker...]', 'broker ids (default: all)', brokerIds)
     .option('--json', 'print JSON')
     .action((brokers, options) => run(async (context) => (await load()).disks(context, brokers, options)))
+  brokerCommand(broker, 'can-stop', 'exit with 0 if every partition keeps min.insync.replicas without these brokers')
+    .argument('[broker...]', 'the ids of the brokers that would stop together', brokerIds)
+    .option('--host <name>', 'check all brokers of this host')
+    .option('--wait <duration>', 'wait this long for the answer to become yes', parseDuration)
+    .option('--allow-unavailable', ALLOW_UNAVAILABLE)
+    .option('--json', 'print JSON')
+    .action((brokers, options) =>
+      run(async (context) => (await import('./commands/restart.ts')).canStop(context, brokers, options)),
+    )
   brokerCommand(broker, 'strays', 'show the partition directories that no replica uses; --remove deletes them')
     .argument('[broker...]', 'broker ids (default: all)', brokerIds)
     .option('--name <directory>', 'only the stray with this name; may be repeated', collect)

@@ -46,9 +46,10 @@ export async function clusters(page: ManualPage): Promise<void> {
   }
   await step('ottla cluster\n')
   await step('--replication-factor')
-  await step('--under-replicated', ({ isr }) => isr.length === 3)
+  await step('cluster restart', ({ isr }) => isr.length === 3)
+  await step('can-stop')
   await cluster.broker(3).stop()
-  await step('--under-replicated')
+  await untilSettled(cluster)
   await cluster.restart(3)
   await step('elect-leaders')
   await cluster.add(4)

@@ -71,7 +71,6 @@ async function upgrading(page: ManualPage): Promise<void> {
   await createTopic(old, { name: 'orders' })
   await old.stop()
   await using _upgraded = await startBroker(page)
-  await page.run('--under-replicated')
   await page.run('cluster features')
   await page.run('retention.time.basis', { exitCode: 1 })
   await page.run('cluster features')

@@ -2,3 +2,4 @@
 export type { ChildProcess, ChildProcesses } from './child-processes.ts'
 export { isDebugged } from './debugger.ts'
 export { nodeChildProcesses, parentChannel } from './node-child-processes.ts'
+export { runShellCommand } from './shell-command.ts'

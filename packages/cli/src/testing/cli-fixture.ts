@@ -8,6 +8,7 @@ import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { systemClock } from '@ottla/base/time'
 import { openClient } from '@ottla/client'
 import { BrokersUnreachableError } from '@ottla/client/errors'
+import type { CommandContext } from '../context.ts'
 import { runCommand } from '../run.ts'
 
 /** A record batch encoded by Kafka's Java code: three records at 2023-11-14T22:13:20Z, the first with key k1 and value v1. */
@@ -64,11 +65,12 @@ interface InMemory {
   readonly signal?: AbortSignal
   /** Whether `text` includes the line in which a destructive command names its cluster. Default: false. */
   readonly showsCluster?: boolean
+  readonly runShell?: CommandContext['runShell']
 }
 
 /** Runs a command against the broker named `own` on an in-memory network. `text` contains both output streams. */
 export async function runInMemory(
-  { time, network, showsCluster = false, signal = new AbortController().signal }: InMemory,
+  { time, network, runShell, showsCluster = false, signal = new AbortController().signal }: InMemory,
   args: readonly string[],
   disk = new MemoryDisk(),
 ): Promise<{ code: number; text: string }> {
@@ -83,6 +85,7 @@ export async function runInMemory(
     clock: time,
     disk,
     signal,
+    ...(runShell && { runShell }),
     openClient: (bootstrap: string) => openClient({ bootstrap, ports }),
   }
   const code = await time.until(runCommand([...args, '--bootstrap', 'own:9092'], context))

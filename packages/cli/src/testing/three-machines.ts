@@ -17,8 +17,8 @@ export async function threeMachines() {
   const network = new MemoryNetwork({ timers: time })
   const brokers = new Map<number, Broker>()
   let starts = 0
-  /** Starts a broker with an empty disk. */
-  const start = async (id: number, more: Readonly<Record<string, string>> = {}) => {
+  /** Starts a broker with an empty disk. Another caller must advance the time. */
+  const launch = async (id: number, more: Readonly<Record<string, string>> = {}) => {
     const host = id === 1 ? 'own' : `host-${id}`
     const ports = {
       clock: time,
@@ -30,9 +30,11 @@ export async function threeMachines() {
       openStore: async () => new StoreView(store),
     }
     const settings = { 'node.id': `${id}`, ...more }
-    brokers.set(id, await time.until(Broker.start({ storage: 'memory', host, port: 9092, settings, ports })))
+    brokers.set(id, await Broker.start({ storage: 'memory', host, port: 9092, settings, ports }))
   }
-  const stop = (id: number) => time.until(brokers.get(id)![Symbol.asyncDispose]())
+  const end = (id: number) => brokers.get(id)![Symbol.asyncDispose]()
+  const start = (id: number, more?: Readonly<Record<string, string>>) => time.until(launch(id, more))
+  const stop = (id: number) => time.until(end(id))
   for (const id of [1, 2, 3]) await start(id)
   const run = (line: string) => runInMemory({ time, network }, line.split(' '), files)
   const ottla = async (line: string) => {
@@ -44,6 +46,8 @@ export async function threeMachines() {
     time,
     network,
     files,
+    launch,
+    end,
     start,
     stop,
     run,

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DiskError } from '@ottla/base/disk'
+import { emptyImage } from '@ottla/metadata'
 import { noCluster } from '../../testing/no-cluster.ts'
 import { idOf, PartitionsFixture } from '../../testing/partitions-fixture.ts'
 import { CHECK_INTERVAL_MS } from './strays.ts'
@@ -51,4 +52,14 @@ test('an operator removes one stray, which a failing disk reports, and one that 
   await one.until(one.disk.removeTree(`/data/${second!.name}`))
   await outlast()
   assert.deepEqual(strays.knownIn(one.directories[0]!), [])
+})
+
+test('a running broker that has missed two deletions removes the copy with a tombstone, and lists the other', async () => {
+  const one = new PartitionsFixture()
+  await one.open(TOPICS)
+  await one.time.run(CHECK_INTERVAL_MS)
+  const tombstones = new Map([[idOf('T'), { revision: 2 }]])
+  one.partitions.publish({ ...emptyImage, revision: 2, isReloaded: true, tombstones }, one.config)
+  await one.time.run(2 * CHECK_INTERVAL_MS + one.config.int('log.segment.delete.delay.ms'))
+  assert.deepEqual([one.names(), one.partitions.strays.knownIn(one.directories[0]!).length], [['u-0.#-stray'], 1])
 })

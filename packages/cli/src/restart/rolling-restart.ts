@@ -1,0 +1,127 @@
+/**
+ * Restarts brokers step by step with an operator's command. A step waits until its brokers may stop, runs the command, waits until their
+ * processes have ended and new ones are in sync, and returns their leaderships. The run stores nothing: it continues with the brokers that
+ * are left.
+ */
+
+import { electPreferredLeaders } from '@ottla/balance'
+import { errorMessageOf } from '@ottla/base'
+import { laggingOn, ProcessWatch, type Replication, shortfallsOf } from '@ottla/insight/restart'
+import { CommandError } from '../exit-codes.ts'
+import {
+  brokersText,
+  partitionsText,
+  shortfallText,
+  type Verdict,
+  type WaitOptions,
+  waitFor,
+  waitForCluster,
+} from './waits.ts'
+
+/** The brokers that one run of the command restarts. */
+export interface Step {
+  readonly brokers: readonly number[]
+  readonly host: string
+  readonly rack: string | null
+}
+
+export interface RestartOptions extends Omit<WaitOptions, 'onWaiting'> {
+  readonly allowsUnavailable: boolean
+  /** Runs the operator's command. Resolves to null if it succeeds, and otherwise to how it has ended. */
+  readonly run: (variables: Readonly<Record<string, string>>) => Promise<string | null>
+  readonly report: (line: string) => Promise<void>
+}
+
+/** Moves the controller's step to the end, so that the role moves only once. */
+export function controllerLast(steps: readonly Step[], { controllerId }: Replication): Step[] {
+  return steps.toSorted((a, b) => Number(a.brokers.includes(controllerId)) - Number(b.brokers.includes(controllerId)))
+}
+
+export class RollingRestart {
+  readonly #options: RestartOptions
+  readonly #waiting: WaitOptions
+  readonly #total: number
+  #pending: readonly Step[]
+
+  constructor(steps: readonly Step[], options: RestartOptions) {
+    this.#options = options
+    this.#waiting = { ...options, onWaiting: (obstacle) => options.report(`Waiting: ${obstacle}`) }
+    this.#total = steps.length
+    this.#pending = steps
+  }
+
+  /** The brokers that are not known to be restarted and back in sync. */
+  get pending(): number[] {
+    return this.#pending.flatMap(({ brokers }) => brokers)
+  }
+
+  /** Rejects at the first failure. */
+  async run(): Promise<void> {
+    while (this.#pending.length > 0) {
+      const { step, running } = await waitForCluster((replication) => this.#next(replication), this.#waiting)
+      const progress = `[${this.#total - this.#pending.length + 1}/${this.#total}]`
+      await this.#options.report(`${progress} Restarting ${brokersText(step.brokers)} on ${step.host}`)
+      await this.#restart(step, running)
+      const replication = await waitForCluster((one) => whenBack(one, step.brokers), this.#waiting)
+      this.#pending = this.#pending.filter((one) => one !== step)
+      await this.#returnLeaders(replication, step.brokers)
+      await this.#options.report(`${progress} Back in sync`)
+    }
+  }
+
+  /** Chooses the first step that may run now. Brokers that are down go first, because others may have to wait for them. */
+  #next(replication: Replication): Verdict<{ step: Step; running: readonly number[] }> {
+    const { alive, unresponsive, controllerId } = replication
+    const others = this.#pending.filter(({ brokers }) => !brokers.includes(controllerId))
+    const judged = (others.length > 0 ? others : this.#pending).map((step) => {
+      const running = step.brokers.filter((id) => alive.has(id))
+      return { step, running, obstacle: this.#obstacleTo(running, replication) }
+    })
+    const ready = judged.filter(({ obstacle }) => obstacle === null)
+    const chosen = ready.find(({ running }) => running.length === 0) ?? ready[0]
+    // The cluster is about to fence an unresponsive broker, and to move its leaderships.
+    if (unresponsive.size > 0) return { obstacle: `no response from ${brokersText([...unresponsive])}` }
+    return chosen === undefined ? { obstacle: judged[0]!.obstacle! } : { result: chosen }
+  }
+
+  #obstacleTo(stopping: readonly number[], replication: Replication): string | null {
+    const shortfalls = shortfallsOf(replication, stopping, this.#options)
+    return shortfalls.length === 0 ? null : shortfallText(stopping, shortfalls)
+  }
+
+  async #restart({ brokers, host, rack }: Step, running: readonly number[]): Promise<void> {
+    const { client, signal, run } = this.#options
+    using watch = new ProcessWatch(client)
+    for (const id of running) await watch.add(id, signal)
+    signal.throwIfAborted()
+    const failure = await run({
+      HOST: host,
+      BROKER_ID: `${brokers[0]}`,
+      BROKER_IDS: brokers.join(' '),
+      RACK: rack ?? '',
+    })
+    if (failure !== null) throw new CommandError(`The command failed for ${brokersText(brokers)}: ${failure}`)
+    await waitFor(async () => {
+      const left = await watch.running(signal)
+      return left.length === 0 ? { result: null } : { obstacle: `the command has not stopped ${brokersText(left)}` }
+    }, this.#waiting)
+  }
+
+  /** A failure is no reason to stop, because the controller returns leaderships by itself. */
+  async #returnLeaders(replication: Replication, brokers: readonly number[]): Promise<void> {
+    const { client, signal, report } = this.#options
+    const partitions = replication.partitions.filter(({ replicas }) => brokers.includes(replicas[0]!))
+    if (partitions.length === 0) return
+    const [error] = await electPreferredLeaders(client, { partitions, signal }).catch((thrown: unknown) => [thrown])
+    signal.throwIfAborted()
+    if (error !== undefined) await report(`Some leaderships were not returned: ${errorMessageOf(error)}`)
+  }
+}
+
+function whenBack(replication: Replication, brokers: readonly number[]): Verdict<Replication> {
+  const down = brokers.filter((id) => !replication.alive.has(id) || replication.unresponsive.has(id))
+  if (down.length > 0) return { obstacle: `${brokersText(down)} ${down.length === 1 ? 'is' : 'are'} not back` }
+  const lagging = laggingOn(replication, brokers)
+  if (lagging.length === 0) return { result: replication }
+  return { obstacle: `${partitionsText(lagging)} must catch up on ${brokersText(brokers)}` }
+}

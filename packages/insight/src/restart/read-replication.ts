@@ -1,0 +1,188 @@
+/**
+ * Reads the input of stop-rule.ts from Ottla or Apache Kafka. One broker's metadata may be stale, and lists a broker that has just died as
+ * in sync. A confirmed reading therefore asks every broker, and counts a replica only if it responds and all brokers list it in the ISR.
+ */
+import { type Client, isRetriable } from '@ottla/client'
+import {
+  adminRequest,
+  describeLogDirs,
+  describeTopics,
+  errorOf,
+  listBrokers,
+  listPartitionReassignments,
+} from '@ottla/client/admin'
+import { UnsupportedVersionError } from '@ottla/client/errors'
+import type { ResponseOf } from '@ottla/protocol'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
+import { DescribeQuorum } from '@ottla/protocol/apis/55-describe-quorum.ts'
+import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
+import type { Replicated, Replication } from './stop-rule.ts'
+
+const RESPONSE_MS_MAX = 10_000
+const TOPICS_PER_REQUEST_MAX = 500
+const TOPIC_RESOURCE = 2
+const IN_SYNC_MIN = 'min.insync.replicas'
+const METADATA_TOPIC = '__cluster_metadata'
+/** A voter is in sync if it was caught up this recently. An idle voter fetches every 500 ms. */
+const VOTER_LAG_MS_MAX = 2_000
+
+type View = ResponseOf<typeof Metadata>
+
+interface Call {
+  readonly signal: AbortSignal
+  readonly timeoutMs: number
+}
+
+/** Thrown if brokers have replicas of topics that the user may not describe, so that no verdict is possible. */
+export class HiddenTopicsError extends Error {
+  override readonly name = 'HiddenTopicsError'
+}
+
+/** Without `isConfirmed`, only one broker is asked, which is enough to find that a wait must continue. */
+export async function readReplication(
+  client: Client,
+  { signal, isConfirmed }: { readonly signal: AbortSignal; readonly isConfirmed: boolean },
+): Promise<Replication> {
+  const call = { signal, timeoutMs: RESPONSE_MS_MAX }
+  await client.metadata.refresh({ signal })
+  const listed = [...client.connections.brokers.keys()]
+  const quorum = await readQuorum(client, call)
+  const moves = await listPartitionReassignments(client, call)
+  const moving = new Map(
+    moves.map(({ topic, partition, adding, removing }) => [`${topic}-${partition}`, [...adding, ...removing]]),
+  )
+  const first = await viewOf(client, call)
+  const topics = first.topics.flatMap(({ name }) => name ?? [])
+  const minimums = await readMinimums(client, topics, call)
+  const answers = isConfirmed ? await Promise.all(listed.map((nodeId) => ask(client, { ...call, nodeId }))) : []
+  const unresponsive = new Set(listed.filter((_, i) => answers[i] === null))
+  const answered = answers.filter((one) => one !== null)
+  await rejectHidden(client, new Set(answered.flatMap(({ hosted }) => hosted)).difference(new Set(topics)), call)
+  const views = [first, ...answered.map(({ view }) => view)]
+  const isrs = views.map(isrsOf)
+  const isAlive = (id: number): boolean => views.every(({ brokers }) => brokers.some(({ nodeId }) => nodeId === id))
+  const alive = new Set(listed.filter(isAlive))
+  const isRunning = (id: number): boolean => alive.has(id) && !unresponsive.has(id)
+  const partitions = first.topics.flatMap(({ name, partitions: rows }) => {
+    const inSyncMin = minimums.get(name!)
+    if (inSyncMin === undefined) return []
+    return rows.map(({ partitionIndex: partition, replicaNodes: replicas }) => {
+      const key = `${name}-${partition}`
+      const isInSync = (id: number): boolean => isrs.every((one) => one.get(key)?.includes(id) ?? true)
+      const inSync = replicas.filter((id) => isRunning(id) && isInSync(id))
+      return { topic: name!, partition, replicas, inSync, moving: moving.get(key) ?? [], inSyncMin }
+    })
+  })
+  const voters = quorum?.voters ?? null
+  // A voter that has just stopped still looks caught up. Before Kafka 4.0, only its replicas show that a fenced broker exists.
+  const registered = voters === null ? [] : (await listBrokers(client, signal)).map(({ nodeId }) => nodeId)
+  const isBroker = (id: number): boolean =>
+    registered.includes(id) || partitions.some(({ replicas }) => replicas.includes(id))
+  return {
+    controllerId: quorum?.leaderId ?? first.controllerId,
+    alive,
+    unresponsive,
+    partitions,
+    quorum: voters && { ...voters, inSync: voters.inSync.filter((id) => isRunning(id) || !isBroker(id)) },
+  }
+}
+
+function viewOf(client: Client, { nodeId, ...call }: Call & { readonly nodeId?: number }): Promise<View> {
+  const request = { topics: null, allowAutoTopicCreation: false }
+  const target = nodeId === undefined ? {} : { nodeId }
+  return adminRequest(client, { api: Metadata, request, reads: true, versionMin: 1, ...target }, call)
+}
+
+/** Returns a broker's metadata, and the topics on its disks. Returns null if it does not respond. */
+async function ask(
+  client: Client,
+  { nodeId, ...call }: Call & { readonly nodeId: number },
+): Promise<{ view: View; hosted: string[] } | null> {
+  try {
+    // A refused connection is an answer, which the requests would retry.
+    await client.connections.to(nodeId, 'main', { signal: call.signal })
+    const directories = await describeLogDirs(client, { ...call, nodeIds: [nodeId] })
+    const hosted = directories.flatMap(({ replicas }) => replicas.map(({ topic }) => topic))
+    return { view: await viewOf(client, { ...call, nodeId }), hosted }
+  } catch (error) {
+    if (isRetriable(error)) return null
+    throw error
+  }
+}
+
+function isrsOf({ topics }: View): Map<string, readonly number[]> {
+  return new Map(
+    topics.flatMap(({ name, partitions }) =>
+      partitions.map(({ partitionIndex, leaderId, isrNodes, offlineReplicas }) => {
+        const isr = leaderId < 0 ? [] : isrNodes.filter((id) => !offlineReplicas.includes(id))
+        return [`${name}-${partitionIndex}`, isr] as const
+      }),
+    ),
+  )
+}
+
+/** An unlisted topic may also have just been created or deleted. */
+async function rejectHidden(client: Client, unlisted: ReadonlySet<string>, call: Call): Promise<void> {
+  const described = await describeTopics(client, [...unlisted], call)
+  if (described.some(({ error }) => error?.error === 'TOPIC_AUTHORIZATION_FAILED'))
+    throw new HiddenTopicsError('Cannot check all partitions: you need Describe and DescribeConfigs on every topic')
+}
+
+/** A topic that was deleted in the meantime is left out. */
+async function readMinimums(client: Client, topics: readonly string[], call: Call): Promise<Map<string, number>> {
+  const minimums = new Map<string, number>()
+  for (let from = 0; from < topics.length; from += TOPICS_PER_REQUEST_MAX) {
+    const resources = topics.slice(from, from + TOPICS_PER_REQUEST_MAX).map((resourceName) => {
+      return { resourceType: TOPIC_RESOURCE, resourceName, configurationKeys: [IN_SYNC_MIN] }
+    })
+    const { results } = await adminRequest(client, { api: DescribeConfigs, request: { resources }, reads: true }, call)
+    for (const { resourceName, errorCode, errorMessage, configs } of results) {
+      const error = errorOf(`read ${IN_SYNC_MIN} of topic "${resourceName}"`, errorCode, errorMessage)
+      if (error === null)
+        minimums.set(resourceName, Number(configs.find(({ name }) => name === IN_SYNC_MIN)?.value ?? 1))
+      else if (error.error !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
+    }
+  }
+  return minimums
+}
+
+/**
+ * With KRaft, only this request names the active controller. It fails while the cluster has no controller or no metadata store, when no
+ * broker could hand over its leaderships. Returns null if the cluster does not support it.
+ */
+async function readQuorum(client: Client, call: Call): Promise<{ leaderId: number; voters: Replicated | null } | null> {
+  const request = { topics: [{ topicName: METADATA_TOPIC, partitions: [{ partitionIndex: 0 }] }] }
+  const quorumCall = { api: DescribeQuorum, request, reads: true, versionMin: 1 }
+  const response = await adminRequest(client, quorumCall, call).catch(nullIfUnsupported)
+  if (response === null) return null
+  const row = response.topics[0]?.partitions[0]
+  const error = errorOf('find the controller', response.errorCode || row!.errorCode)
+  if (error !== null) throw error
+  const { leaderId, currentVoters } = row!
+  if (await isOttla(client, call)) return { leaderId, voters: null }
+  const latestMs = Math.max(...currentVoters.map(({ lastCaughtUpTimestamp }) => lastCaughtUpTimestamp))
+  const caughtUp = currentVoters.filter(
+    ({ lastCaughtUpTimestamp }) => latestMs - lastCaughtUpTimestamp <= VOTER_LAG_MS_MAX,
+  )
+  const voters = {
+    topic: METADATA_TOPIC,
+    partition: 0,
+    replicas: currentVoters.map(({ replicaId }) => replicaId),
+    inSync: caughtUp.map(({ replicaId }) => replicaId),
+    moving: [],
+    inSyncMin: Math.floor(currentVoters.length / 2) + 1,
+  }
+  return { leaderId, voters }
+}
+
+/** Ottla lists every broker as a voter, but needs no majority of them. */
+async function isOttla(client: Client, { signal }: Call): Promise<boolean> {
+  const version = client.connections.any({ signal }).then((connection) => connection.versionOf(DescribeTaskFailures))
+  return (await version.catch(nullIfUnsupported)) !== null
+}
+
+function nullIfUnsupported(error: unknown): null {
+  if (error instanceof UnsupportedVersionError) return null
+  throw error
+}
