@@ -14,6 +14,8 @@ const sequenced = (baseSequence: number, text: { epoch?: number; count?: number;
   return write(batch({ producerId, producerEpoch, baseSequence, records }))
 }
 
+const firstRecord = () => write(batch({ records: ['first'] }))
+
 export const IDEMPOTENCE: readonly Scenario[] = [
   scenario(Produce, 'a batch that comes again is answered as the first time', {
     covers: ['4.16', '4.17'],
@@ -73,15 +75,27 @@ export const IDEMPOTENCE: readonly Scenario[] = [
       read(),
     ],
   }),
-  scenario(Produce, 'an unknown producer begins anywhere', {
+  scenario(Produce, 'an unknown producer begins anywhere in an empty log, at least with a retry', {
+    covers: ['4.21'],
+    topics: a,
+    steps: [sequenced(17), sequenced(17), sequenced(18), read()],
+  }),
+  scenario(Produce, 'an unknown producer begins anywhere in a log with records', {
     covers: ['4.21', '4.22'],
     topics: a,
-    steps: [sequenced(17), sequenced(18), sequenced(0, { epoch: 1 }), sequenced(5, { producerId: 6000, epoch: 9 })],
+    steps: [
+      firstRecord(),
+      sequenced(17),
+      sequenced(18),
+      sequenced(0, { epoch: 1 }),
+      sequenced(5, { producerId: 6000, epoch: 9 }),
+    ],
   }),
-  scenario(Produce, 'sequences wrap from 2147483647 to 0', {
+  scenario(Produce, 'sequence 0 follows 2147483647', {
     covers: ['4.20'],
     topics: a,
     steps: [
+      firstRecord(),
       sequenced(LAST_SEQUENCE - 1, { count: 2 }),
       sequenced(0),
       sequenced(LAST_SEQUENCE - 1, { count: 2 }),
@@ -89,10 +103,11 @@ export const IDEMPOTENCE: readonly Scenario[] = [
       read(),
     ],
   }),
-  scenario(Produce, 'a batch whose sequences wrap within', {
+  scenario(Produce, 'sequences wrap within a batch', {
     covers: ['4.20'],
     topics: a,
     steps: [
+      firstRecord(),
       sequenced(LAST_SEQUENCE, { count: 3 }),
       sequenced(2),
       sequenced(LAST_SEQUENCE, { count: 3 }),

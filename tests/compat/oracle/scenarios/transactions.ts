@@ -128,11 +128,14 @@ const PRODUCED: readonly Scenario[] = [
       ...[initAtLast(), described()],
     ],
   }),
-  scenario(Produce, 'a transaction that does not begin with sequence 0', {
+  scenario(Produce, 'a transaction that begins with a sequence above 0', {
     covers: ['12.15'],
     profile,
     topics: a,
-    steps: [init(), add({}, BY_NAME), send({ sequence: 3 }), send({ sequence: 4 }), abort({}, ENDED_BY_NAME), ended()],
+    steps: [
+      ...[plain('first'), init(), add({}, BY_NAME), send({ sequence: 3 }), send({ sequence: 4 })],
+      ...[abort({}, ENDED_BY_NAME), ended()],
+    ],
   }),
   scenario(Produce, 'records outside of the open transaction', {
     covers: ['4.23'],
