@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
-import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, produceOne } from '@ottla/broker/testing/broker-fixture.ts'
 import { Kafka } from '@ottla/client/kafka'
 import { runInMemory } from '../testing/cli-fixture.ts'
 
@@ -27,3 +27,21 @@ test('a group member that reads to the end does not wait for its next commit beh
   assert.deepEqual(outcome, { code: 0, text: 'order\n' })
   assert.ok(time.monotonicMs() - beganMs < 5000)
 })
+
+for (const protocol of ['consumer', 'classic']) {
+  test(`a ${protocol} group that stops within a batch prints the rest of it in its next run`, async () => {
+    const settings = { 'advertised.listeners': 'PLAINTEXT://own:9092', 'offsets.topic.num.partitions': '1' }
+    await using broker = await BrokerFixture.start({ host: 'own', settings })
+    using client = await broker.connect()
+    await broker.createTopic(client, 't', { partitions: 2 })
+    for (const [partition, values] of ['abcde', 'vwxyz'].entries())
+      await produceOne(client, batchOf({ records: Array.from(values, (value) => ({ value })) }), { partition })
+    const readUntil = async (until: string): Promise<string> => {
+      const command = `consume t --group g --protocol ${protocol} --until ${until}`
+      const { code, text } = await runInMemory(broker, command.split(' '))
+      assert.equal(code, 0, text)
+      return text.split('\n').toSorted().join('')
+    }
+    assert.deepEqual([await readUntil('2'), await readUntil('3'), await readUntil('end')], ['abvw', 'cx', 'deyz'])
+  })
+}
