@@ -268,7 +268,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
   ],
   // Simulation tests inject seeded faults in simulated time. They never wait, so they keep the cores busy until the run ends.
   simulation: [
-    { files: ['packages/simulator/src/search/first-seed'], isQuick: true },
+    { files: within('packages/simulator/src', 'search/first-seed', 'how-it-works/pages'), isQuick: true },
     { name: 'simulator: scenarios', files: ['packages/simulator/src/*'] },
     { files: ['packages/simulator/src/main'] },
     {

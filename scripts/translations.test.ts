@@ -6,9 +6,11 @@ function read(path: string): string {
   return readFileSync(new URL(`../${path}`, import.meta.url), 'utf8')
 }
 
-/** Returns the code blocks of a page without their comments, because comments are translated. */
+/** Returns the code blocks of a page without their comments and the labels of sequence diagrams, because those are translated. */
 function codeOf(text: string): string[] {
-  return [...text.matchAll(/^```\w+\n(.*?)^```$/gms)].map(([, code]) => code!.replaceAll(/ *(#|\/\/) .*$/gm, '').trim())
+  return [...text.matchAll(/^```(\w+)\n(.*?)^```$/gms)].map(([, language, code]) =>
+    code!.replaceAll(language === 'mermaid' ? /(:| as) .*$/gm : / *(#|\/\/) .*$/gm, '').trim(),
+  )
 }
 
 /** Returns the targets of a page's links to other pages. A link to a translation is treated as a link to its original. */
@@ -16,7 +18,7 @@ function linksOf(text: string): string[] {
   return [...text.matchAll(/\]\(([^#)][^)]*)\)/g)].map(([, link]) => link!.replace('.zh-CN', ''))
 }
 
-for (const page of ['README', 'docs/start/tutorial']) {
+for (const page of ['README', 'docs/start/tutorial', 'docs/how-it-works/write', 'docs/how-it-works/failover']) {
   const [english, chinese] = [read(`${page}.md`), read(`${page}.zh-CN.md`)]
 
   test(`the Chinese ${page} has the same code blocks as the English one`, () => {

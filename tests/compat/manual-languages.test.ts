@@ -1,11 +1,17 @@
-/** Runs the manual's tests for pytest, JUnit and Go. Each starts a broker. The last two are skipped unless their tools are installed. */
+/**
+ * Runs the manual's programs in Python, Java and Go: its tests, each of which starts a broker, and its applications. Those in Java and Go
+ * are skipped unless their tools and libraries are installed.
+ */
 import assert from 'node:assert/strict'
-import { globSync, symlinkSync, writeFileSync } from 'node:fs'
+import { copyFileSync, globSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { test } from 'node:test'
+import { TestCluster } from '@ottla/testing'
+import { kafkaJars, kafkaObstacle } from '../support/apache-kafka.ts'
+import { Child } from '../support/child.ts'
 import { needs } from '../support/debian.ts'
 import { manualBlocks } from '../support/manual-blocks.ts'
-import { OTTLA, PYTHON, run, succeed } from '../support/processes.ts'
+import { OTTLA, PYTHON, REPOSITORY, run, succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
 interface Language {
@@ -73,7 +79,59 @@ const LANGUAGES: Readonly<Record<string, Language>> = {
   },
 }
 
-for (const { place, language, code } of manualBlocks().filter((block) => Object.hasOwn(LANGUAGES, block.language))) {
+const APPLICATIONS_PAGE = 'docs/develop/other-languages.md'
+const FRANZ_MODULE = `${REPOSITORY}tests/compat/foreign/go-franz`
+
+interface Application extends Pick<Language, 'tools' | 'file'> {
+  /** Builds the application in this directory if necessary, and returns the command that runs it. */
+  readonly prepare: (directory: TempDirectory) => Promise<string[]>
+}
+
+const javaObstacle = kafkaObstacle()
+
+const APPLICATIONS: Readonly<Record<string, Application>> = {
+  python: {
+    tools: await needs('python3-confluent-kafka'),
+    file: 'orders.py',
+    prepare: async () => [PYTHON, 'orders.py'],
+  },
+  java: {
+    tools: javaObstacle === null ? await probe('javac -version', 'a JDK') : { skip: javaObstacle },
+    file: 'Orders.java',
+    async prepare() {
+      const jars = globSync(`${await kafkaJars()}/{kafka-clients,slf4j-api}-*.jar`)
+      return ['java', '-cp', jars.join(':'), 'Orders.java']
+    },
+  },
+  go: {
+    tools: await probe(
+      `cd "${FRANZ_MODULE}" && GOPROXY=off GOTOOLCHAIN=local go list -deps github.com/twmb/franz-go/pkg/kgo`,
+      'Go, and "go mod download" in tests/compat/foreign/go-franz',
+    ),
+    file: 'main.go',
+    async prepare(directory) {
+      for (const name of ['go.mod', 'go.sum']) copyFileSync(`${FRANZ_MODULE}/${name}`, directory.of(name))
+      await succeed('go', ['build', '-o', 'orders'], { cwd: directory.path })
+      return [directory.of('orders')]
+    },
+  },
+}
+
+const blocks = manualBlocks().filter((block) => Object.hasOwn(LANGUAGES, block.language))
+
+for (const { place, language, code } of blocks.filter(({ page }) => page === APPLICATIONS_PAGE)) {
+  const { tools, file, prepare } = APPLICATIONS[language]!
+  test(`the application at ${place} consumes the record that it has sent`, tools, async () => {
+    using user = new TempDirectory('manual')
+    await using cluster = await TestCluster.start({ topics: [{ name: 'orders', partitions: 2 }] })
+    assert.ok(code.includes('localhost:9092'))
+    writeFileSync(user.of(file), code.replaceAll('localhost:9092', cluster.bootstrap))
+    await using child = new Child(await prepare(user), { cwd: user.path })
+    await child.untilPrinted(/^two books$/m)
+  })
+}
+
+for (const { place, language, code } of blocks.filter(({ page }) => page !== APPLICATIONS_PAGE)) {
   const { tools, file, beside, command, passed } = LANGUAGES[language]!
   test(`the test at ${place} passes`, tools, async () => {
     using user = new TempDirectory('manual')

@@ -21,8 +21,8 @@ import { contextFor, HANDLED, MODULES } from './manual-context.ts'
 
 /** The blocks in these languages are run by manual-languages.test.ts and tests/compat/gateway*.test.ts. */
 const OTHER_PROGRAMS = ['html', 'python', 'java', 'go', 'nginx', 'syslog-ng']
-/** The code block languages that denote commands, settings or output rather than programs. */
-const NO_PROGRAMS = ['', 'sh', 'properties', 'ini', 'yaml', 'json', 'text']
+/** The code block languages that denote commands, settings, output or diagrams rather than programs. */
+const NO_PROGRAMS = ['', 'sh', 'properties', 'ini', 'yaml', 'json', 'text', 'mermaid']
 /** The code block on this page quotes the broker's source. */
 const FOR_CONTRIBUTORS = 'docs/internals/fault-testing.md'
 
