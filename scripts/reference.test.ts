@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { API } from 'typescript/unstable/sync'
 import { referenceOf } from './reference.ts'
+import { logEventsPage } from './reference-log-events.ts'
 import { parseProject } from './tidy-source.ts'
 
 const compilerOptions = { module: 'nodenext', noEmit: true, allowImportingTsExtensions: true, types: [], noLib: true }
@@ -43,6 +44,27 @@ const FILES = {
     export interface Place {
       readonly room: number
       readonly wall: string
+    }
+  `,
+  'packages/broker/src/testing/fake.ts': "logger.info('Fake', { event: 'disk.fake' })",
+  'packages/broker/src/disks.ts': `
+    const ADVICE = 'Check the disk'
+    const MESSAGES = { 'isr.shrunk': 'ISR shrunk', 'isr.expanded': 'ISR expanded' } as const
+    const ALARM = { begun: 'The store is full', events: { begun: 'store.full' } }
+    export class Disks {
+      check(path, message) {
+        logger.error(\`Cannot read \${path}. \` + ADVICE, { event: 'disk.failed', path })
+        logger[isSlow ? 'warn' : 'debug'](isSlow ? 'Slow' : 'a | b', { event: 'disk.failed' })
+        logger.warn(message, { event: 'disk.odd' })
+        logger.info(MESSAGES[event], { event })
+        logger.error(texts.begun, { event: texts.events.begun })
+        const fields = { event: 'disk.added' }
+        this.#note('Added', fields)
+        send({ event: 'error' })
+      }
+      #note(message, fields) {
+        logger.info(message, fields)
+      }
     }
   `,
   'packages/client/src/producer/brush.ts': `
@@ -94,7 +116,16 @@ Options of paint.
 | \`thick?\` | \`boolean\` |  |
 `
 
-test('the reference lists the exports with their types, links and comments, and reports exports without a comment', () => {
+const LOG_EVENTS = [
+  '| `disk.added` | info | Added |',
+  '| `disk.failed` | error, warn, debug | Cannot read …. Check the disk<br>Slow<br>a \\| b |',
+  '| `disk.odd` | warn | *The message describes the cause.* |',
+  '| `isr.expanded` | info | ISR expanded |',
+  '| `isr.shrunk` | info | ISR shrunk |',
+  '| `store.full` | error | The store is full |',
+]
+
+test('the reference lists the exports and the log events, and reports exports without a comment', () => {
   const root = mkdtempSync(join(realpathSync(tmpdir()), 'ottla-reference-'))
   const compiler = new API({ cwd: root })
   try {
@@ -102,7 +133,9 @@ test('the reference lists the exports with their types, links and comments, and 
       mkdirSync(dirname(join(root, path)), { recursive: true })
       writeFileSync(join(root, path), text)
     }
-    const { pages, findings } = referenceOf(parseProject(compiler, root))
+    const units = parseProject(compiler, root)
+    assert.deepEqual(logEventsPage(units).match(/^\| `.*/gm), LOG_EVENTS)
+    const { pages, findings } = referenceOf(units)
     const administration = pages.get('administration.md')!
     assert.equal(administration.slice(administration.indexOf('\n## ')), ADMINISTRATION)
     const producer = pages.get('producer.md')!

@@ -1,6 +1,7 @@
 /**
  * Writes the generated pages of docs/reference/: api/ from the declarations that the package exports and their comments, and the pages of
- * settings, metrics, commands and HTTP routes from the tables that the code uses, and the values of the limits from their constants:
+ * settings, metrics, commands and HTTP routes from the tables that the code uses, the log events from the calls that log them, and the
+ * values of the limits from their constants:
  *
  *     npm run reference
  *
@@ -16,6 +17,7 @@ import { Declarations, type Export } from './reference-exports.ts'
 import { httpPage } from './reference-http.ts'
 import { limitsPage } from './reference-limits.ts'
 import { loaderOf } from './reference-loaders.ts'
+import { logEventsPage } from './reference-log-events.ts'
 import { metricsPage } from './reference-metrics.ts'
 import { chineseSettingsModule, settingsPage } from './reference-settings.ts'
 import { type Finding, readProject, type SourceUnit } from './tidy-source.ts'
@@ -173,6 +175,7 @@ async function allPages(
     ['docs/reference/settings.md', settingsPage()],
     ['packages/console/src/pages/settings-zh.ts', chineseSettingsModule()],
     ['docs/reference/metrics.md', await metricsPage()],
+    ['docs/reference/log-events.md', logEventsPage(units)],
     ['docs/reference/commands.md', commandsPage()],
     ['docs/reference/http-api.md', httpPage()],
     [LIMITS, limitsPage(readFileSync(join(root, LIMITS), 'utf8'), units)],
