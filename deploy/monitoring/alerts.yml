@@ -227,7 +227,8 @@ groups:
           runbook: docs/reference/problems.md#a-broker-stalls
       - alert: OttlaBrokerBusy
         expr: histogram_quantile(0.99, sum by (instance, broker, le) (rate(ottla_event_loop_delay_milliseconds_bucket[5m]))) > 100 unless on (instance, broker) max_over_time(ottla_background_task_failures{task="process-stall"}[5m]) > 0
-        for: 5m
+        # This is longer than the range, in which the delays of one startup stay.
+        for: 10m
         labels: { severity: ticket }
         annotations:
           summary: "{{ with $labels.broker }}Broker {{ . }} on {{ end }}{{ $labels.instance }} is near its limit: its event loop delay is {{ $value | humanize }} ms"
