@@ -31,8 +31,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     path: 'chaos/alerts/run.ts',
     usage: '[WORD…]',
     summary: 'Lets Prometheus watch four brokers: ordinary life must fire no alert, and each of 14 faults its own',
-    needs: ['root', 'prometheus', 'etcd', 'kcat'],
-    duration: '30 min',
+    needs: ['root', 'prometheus', 'etcd', 'kcat', 'strace', 'an idle machine'],
   },
   {
     name: 'audit-schema',

@@ -1,5 +1,5 @@
 /** The faults of which an operator must learn, each with its alerts and with what `ottla top` must say. */
-import { appendFileSync, mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
+import { appendFileSync, globSync, mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { alterGroupOffsets, createTopics, deleteGroups, deleteTopics } from '@ottla/client/admin'
@@ -96,15 +96,16 @@ export const EVENTS: readonly AlertEvent[] = [
     cause: async (scene) => void (await Promise.all([3, 4].map((id) => kill(scene, id)))),
   },
   {
-    name: 'a disk fails',
+    name: "a disk fails under a topic's segments",
     alerts: ['OttlaLogFailed'],
     consequences: ['OttlaSyncFailed', 'OttlaJournalErrors', 'OttlaUnderReplicated', 'OttlaBackgroundTaskFailing'],
-    top: /Broker 3 cannot use/,
+    top: /Broker 3 cannot use|partitions of topic "orders" are under-replicated/,
     async cause({ cluster, undo }) {
-      const limit = async (bytes: string) =>
-        void (await succeed('prlimit', [`--pid=${cluster.broker(3).pid}`, `--fsize=${bytes}:`]))
-      await limit('0')
-      undo.defer(() => limit('unlimited'))
+      const calls = 'pwrite64,pwritev,fsync,fdatasync'
+      const failing = ['-e', `trace=${calls}`, '-e', `inject=${calls}:error=EIO`, '-o', '/dev/null']
+      const segments = globSync(`${cluster.disk(3)}/data/orders-*/*.log`).flatMap((path) => ['-P', path])
+      const strace = new Child(['strace', '-f', '-p', `${cluster.broker(3).pid}`, ...failing, ...segments])
+      undo.defer(async () => void (await strace.stop()))
     },
   },
   {
