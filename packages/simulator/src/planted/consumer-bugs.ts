@@ -81,8 +81,8 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: `${GROUP}/keyed-handling.ts`,
-        from: '!this.#delivery.isOpen',
-        to: "this.#delivery.lease.state === 'void' || this.#delivery.progress.isPaused",
+        from: 'this.#delivery.isOpen',
+        to: "this.#delivery.lease.state !== 'void' && !this.#delivery.progress.isPaused",
       },
     ],
   },

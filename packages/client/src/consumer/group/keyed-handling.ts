@@ -2,11 +2,13 @@
  * Calls a handler for the records of one batch: concurrently for different keys, and in order for the same key. Records without a key are
  * unordered. When a handler fails, no further records are claimed. Claimed records are still handled, except for later records with the
  * failed record's key. No call starts after an interrupt.
+ *
+ * The calls run in lanes, each of which handles one record after another. A record then needs no promise beside its handler's, and one
+ * reading of the clock serves its end and the start of the next.
  */
 import { Notifier } from '@ottla/base'
 import type { ConsumerRecord } from '../fetched-batch.ts'
 import type { Delivery } from './delivery.ts'
-import type { HandlerCall } from './handler-call.ts'
 import type { Handler, Handlers } from './handlers.ts'
 import type { FailedCall } from './retries.ts'
 
@@ -17,19 +19,24 @@ export interface KeyedHandlingOptions {
   readonly recordsMax: number
 }
 
+interface Claim {
+  readonly record: ConsumerRecord
+  readonly key: string | undefined
+  /** The next claimed record with the same key. */
+  next: Claim | null
+}
+
 export class KeyedHandling {
   readonly #delivery: Delivery
   readonly #options: KeyedHandlingOptions
-  readonly #calls = new Set<Promise<void>>()
-  /** The most recent handler call for each key that has a call in progress. */
-  readonly #byKey = new Map<string, Promise<void>>()
+  /** The latest claim of each key that has a record in progress. */
+  readonly #lastByKey = new Map<string, Claim>()
   readonly #failures: (FailedCall & { readonly record: ConsumerRecord })[] = []
-  readonly #failedKeys = new Set<string>()
-  readonly #callEnded = new Notifier()
-  /** The calls that have just returned. They share one reading of the clock. */
-  readonly #returned: HandlerCall[] = []
-  /** The turn of the latest call that has had to yield to the event loop. No further record is claimed before it. */
-  #turn: Promise<void> | null = null
+  /** Notified when there may be work for another lane, and when the last lane has ended. */
+  readonly #lanesChanged = new Notifier()
+  #laneCount = 0
+  #claimedCount = 0
+  #unreadable: { readonly error: unknown } | null = null
 
   constructor(delivery: Delivery, options: KeyedHandlingOptions) {
     this.#delivery = delivery
@@ -38,72 +45,79 @@ export class KeyedHandling {
 
   /** Resolves when all handlers have finished. Rejects with an error that is fatal to `forEach`. */
   async run(): Promise<void> {
-    try {
-      await this.#beginAll()
-    } finally {
-      await Promise.all(this.#calls)
+    const { retries, turn } = this.#options.handlers.options
+    for (let claim = this.#claim(); claim !== null || this.#laneCount > 0; claim = this.#claim()) {
+      const waiting = claim === null ? this.#lanesChanged.wait() : turn()
+      if (waiting !== null) await waiting
+      if (claim !== null) void this.#runLane(claim)
     }
-    const { retries } = this.#options.handlers.options
+    if (this.#unreadable !== null) throw this.#unreadable.error
     for (const failed of this.#failures.sort((a, b) => a.record.offset - b.record.offset))
       await retries.retryOrDeadLetter(failed)
   }
 
-  async #beginAll(): Promise<void> {
-    const { recordsMax } = this.#options
+  /** Claims records until it finds one that need not wait for its key. Returns null if no more can be claimed now. */
+  #claim(): Claim | null {
     const { progress, lease } = this.#delivery
-    while (this.#failures.length === 0) {
-      const record = this.#delivery.read()
-      if (record === null) return
+    while (this.#claimedCount < this.#options.recordsMax && this.#failures.length === 0) {
+      const record = this.#read()
+      if (record === null) break
       if (!progress.claim(lease, record.offset)) continue
-      this.#begin(record)
-      if (this.#calls.size >= recordsMax) await this.#callEnded.wait()
-      const turn = this.#turn
-      this.#turn = null
+      this.#claimedCount++
+      const key = record.key?.toString('latin1')
+      const claim: Claim = { record, key, next: null }
+      if (key === undefined) return claim
+      const last = this.#lastByKey.get(key)
+      this.#lastByKey.set(key, claim)
+      if (last === undefined) return claim
+      last.next = claim
+    }
+    return null
+  }
+
+  /** An error ends the batch, and is kept until the running handlers have finished. */
+  #read(): ConsumerRecord | null {
+    try {
+      return this.#unreadable === null ? this.#delivery.read() : null
+    } catch (error) {
+      this.#unreadable = { error }
+      return null
+    }
+  }
+
+  /** Handles records, beginning with this one, until none is ready or a handler fails. Called directly after the reader's turn. */
+  async #runLane(first: Claim): Promise<void> {
+    const { handlers, handler } = this.#options
+    this.#laneCount++
+    for (let claim: Claim | null = first; claim !== null && this.#delivery.isOpen; claim = this.#after(claim)) {
+      const { record } = claim
+      const call = handlers.newCall(this.#delivery, record.offset)
+      const caller = handlers.enter(call)
+      let turn: Promise<void> | null
+      try {
+        await handler(record, call)
+        turn = handlers.options.turn()
+        call.returned()
+      } catch (error) {
+        this.#failures.push({ call, error, record })
+        break
+      } finally {
+        call.end()
+        caller.call = null
+      }
       if (turn !== null) await turn
     }
+    if (--this.#laneCount === 0) this.#lanesChanged.notifyAll()
   }
 
-  #begin(record: ConsumerRecord): void {
-    const key = record.key?.toString('latin1')
-    const before = key === undefined ? undefined : this.#byKey.get(key)
-    const call = this.#call(record, { key, before }).then(() => {
-      this.#calls.delete(call)
-      if (this.#callEnded.hasWaiters) this.#callEnded.notifyAll()
-      if (key !== undefined && this.#byKey.get(key) === call) this.#byKey.delete(key)
-    })
-    this.#calls.add(call)
-    if (key !== undefined) this.#byKey.set(key, call)
-  }
-
-  async #call(
-    record: ConsumerRecord,
-    { key, before }: { key: string | undefined; before: Promise<void> | undefined },
-  ): Promise<void> {
-    if (before !== undefined) await before
-    const { handlers, handler } = this.#options
-    const turn = handlers.options.turn()
-    if (turn !== null) {
-      this.#turn = turn
-      await turn
+  /** Releases the claim of a handled record, and returns the next claim for its lane. */
+  #after({ key, next }: Claim): Claim | null {
+    this.#claimedCount--
+    if (next !== null) {
+      this.#lanesChanged.notifyAll()
+      return next
     }
-    if ((key !== undefined && this.#failedKeys.has(key)) || !this.#delivery.isOpen) return
-    const call = handlers.newCall(this.#delivery, record.offset)
-    const caller = handlers.enter(call)
-    try {
-      await handler(record, call)
-      if (this.#returned.push(call) === 1) void Promise.resolve().then(this.#judgeReturned)
-    } catch (error) {
-      if (key !== undefined) this.#failedKeys.add(key)
-      this.#failures.push({ call, error, record })
-    }
-    call.end()
-    caller.call = null
-  }
-
-  /** Runs before anything that waits for those calls. */
-  readonly #judgeReturned = (): void => {
-    this.#delivery.checkSession()
-    for (const call of this.#returned) call.returned()
-    this.#returned.length = 0
+    if (key !== undefined) this.#lastByKey.delete(key)
+    return this.#claim()
   }
 }

@@ -241,8 +241,13 @@ export class PartitionProgress {
   /** Marks a claimed record as processed. */
   processed(lease: Lease, offset: number): void {
     if (lease.state === 'void') return
-    this.#processedAhead.add(offset)
     const { claimed } = lease
+    // Most records finish in order, and then need no entry in the set.
+    if (this.#processedAhead.size === 0 && offset === claimed[lease.firstClaimed]) {
+      lease.firstClaimed++
+      return this.processedBelow(lease, offset + 1)
+    }
+    this.#processedAhead.add(offset)
     while (this.#processedAhead.delete(claimed[lease.firstClaimed] ?? -1))
       this.processedBelow(lease, claimed[lease.firstClaimed++]! + 1)
   }
