@@ -9,6 +9,9 @@ import type { PropertiesFile } from './client-properties.ts'
 const ADDRESS_SETTINGS = ['bootstrap.servers', 'metadata.broker.list']
 /** The names under which applications and frameworks configure their brokers. Java's timeouts for bootstrapping end in `.ms`. */
 const NAMES_CLUSTER = /bootstrap(?!.*\.ms$)|brokers\W*$|broker.?list\W*$/i
+/** Other names for the brokers, such as `broker.url` or `KAFKA_HOST`, are recognized by an address as their value. */
+const MAY_NAME_CLUSTER = /broker|kafka[._-]?(?:server|host|url|address|endpoint)/i
+const ADDRESS = /^\S*[\w\]]:\d+\b/
 /** The first words of the settings of Java's clients, librdkafka, Confluent's serializers and `ottla gateway`. */
 const FAMILIES =
   `allow api auto basic batch bearer bootstrap broker buffer check client compression config connections default delivery
@@ -30,12 +33,17 @@ export function checkClusterInFile({ path, values }: PropertiesFile, areSame: (a
     throw new UsageError(
       `Lines ${first!.line} and ${second.line} of ${path} name different clusters. Remove one of them, or choose the cluster with --bootstrap`,
     )
+  // The value may also be empty after its reference is resolved.
+  if (values.get('bootstrap.servers') === '') {
+    const { key, line } = entries.findLast((entry) => ADDRESS_SETTINGS.includes(entry.key))!
+    throw new UsageError(`${key} in line ${line} of ${path} is empty. ${REMEDY}`)
+  }
   for (const { key, value, line } of entries) {
-    if (ADDRESS_SETTINGS.includes(key) && value === '')
-      throw new UsageError(`${key} in line ${line} of ${path} is empty. ${REMEDY}`)
+    if (ADDRESS_SETTINGS.includes(key)) continue
     // In a shell's file, the name follows the word `export`.
     const name = key === 'export' ? value.split('=')[0]! : key
-    if (NAMES_CLUSTER.test(name) && !isFirst(value))
+    const isOnlyAddress = first === undefined && MAY_NAME_CLUSTER.test(name) && ADDRESS.test(value)
+    if (isOnlyAddress || (NAMES_CLUSTER.test(name) && !isFirst(value)))
       throw new UsageError(
         `Line ${line} of ${path} may name a cluster, but ${printable(name.slice(0, NAME_LENGTH_MAX))} is not a client setting. ${REMEDY}`,
       )

@@ -31,6 +31,8 @@ test("a command connects to the file's bootstrap.servers unless -b is given", as
     ['linger.ms=5\nmetadata.recovery.rebootstrap.trigger.ms=1', 'topic list', 'other:1', 'other:1'],
     ['bootstrap.servers=a:1,b:1\nmetadata.broker.list=B:1\nproducer.bootstrap.servers=a:1', 'cluster', '', 'a:1,b:1'],
     ['spring.kafka.bootstrap-servers=file:1', 'topic list -b given:1', undefined, 'given:1'],
+    ['bootstrap.servers=\nmetadata.broker.list=\nbootstrap.servers=file:1', 'topic list', undefined, 'file:1'],
+    ['broker.address.family=v4\nschema.registry.url=http://kafka:8081', 'topic list', 'other:1', 'other:1'],
     ['client.id=a', 'topic list', undefined, '127.0.0.1:9092'],
   ] as const) {
     const { err } = await withFile(text, line, variable)
@@ -51,7 +53,10 @@ test('a file that may name a cluster in a way that is not understood is rejected
     ['client.id=a\r\nbootstrap.servers=\r\n', /bootstrap.servers in line 2 of \/home\/a is empty/],
     ['[a]\nbootstrap.servers=file:1\n[b]\nbootstrap.servers=other:1', /Lines 2 and 4 of .* different clusters/],
     ['metadata.broker.list=file:1\nbootstrap.servers=other:1', /Lines 1 and 2 of/],
-    ['# shop\nkafka.url=file:1', /has no Kafka client setting: line 2/],
+    ['broker.url=file:1', /Line 1 of .* broker.url is not/],
+    ['security.protocol=PLAINTEXT\nkafka.servers=SSL://file:1,b:1', /Line 2 of/],
+    ['client.id=a\nexport KAFKA_URL="file:1"', /Line 2 of .* KAFKA_URL is not/],
+    ['# shop\nqueue=file:1', /has no Kafka client setting: line 2/],
   ] as const) {
     for (const variable of [undefined, 'other:1']) {
       const { code, err } = await withFile(text, 'topic delete t', variable)
@@ -61,6 +66,12 @@ test('a file that may name a cluster in a way that is not understood is rejected
       assert.doesNotMatch(err, /secret/)
     }
   }
+})
+
+test('an address that is empty after its reference is resolved is rejected', async () => {
+  const provider = 'config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider'
+  const text = `config.providers=file\n${provider}\nunset=\nbootstrap.servers=\${file:/home/a:unset}`
+  assert.match((await withFile(text, 'topic delete t')).err, /bootstrap.servers in line 4 of \/home\/a is empty/)
 })
 
 test('a file and an environment that name different clusters are rejected', async () => {
