@@ -17,6 +17,8 @@ test('a destructive command names its cluster once, above its confirmation', asy
   assert.doesNotMatch(await textOf('topic create a b'), /own:9092/)
   assert.equal(await textOf('topic delete a b'), 'Cluster: own:9092\nDeleted topic a\nDeleted topic b\n')
   assert.match(await textOf('topic delete a'), /^ottla: Cannot delete/)
+  assert.match(await textOf('cluster elect-leaders --unclean'), /^Cluster: own:9092\n/)
+  assert.doesNotMatch(await textOf('cluster elect-leaders'), /own:9092/)
 })
 
 test('the list of destructive commands has each command that deletes, and no unknown one', () => {

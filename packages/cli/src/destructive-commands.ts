@@ -25,10 +25,11 @@ export const DESTRUCTIVE_COMMANDS: readonly string[] = [
 
 export function isDestructive(
   command: string,
-  options: { readonly prune?: unknown; readonly remove?: unknown; readonly execute?: unknown },
+  options: Readonly<Partial<Record<'prune' | 'remove' | 'execute' | 'unclean', unknown>>>,
 ): boolean {
   if (command === 'apply') return options.prune !== undefined
   if (command === 'broker strays') return options.remove === true
+  if (command === 'cluster elect-leaders') return options.unclean === true
   if (command === 'cluster restart') return options.execute === true
   return DESTRUCTIVE_COMMANDS.includes(command)
 }
