@@ -39,8 +39,10 @@ const running = runCommand(process.argv.slice(2), {
   },
   clustersFile: () => readClustersFile(disk, process.env),
   environment: process.env,
-  runShell: async (command, variables) =>
-    (await import('@ottla/base/child-processes')).runShellCommand(command, variables),
+  runShell: async (command, variables) => {
+    const { runShellCommand } = await import('@ottla/base/child-processes')
+    return await runShellCommand(command, variables)
+  },
   exitDeadline: (options) => new ExitDeadline(options),
   ...(streams.inputIsTerminal ? { readSecretLine, openPrompt } : {}),
   ...(streams.inputIsTerminal && streams.outputIsTerminal ? { openTerminal } : {}),
