@@ -42,7 +42,8 @@ export interface DecodingFacts {
 export function wrongSetting(facts: DecodingFacts): 'other schema' | 'no schema' | 'format' | null {
   const { registry, formats, format, decoded, unknown } = facts
   const isOther = formats.length > 0 && !formats.includes(format === 'auto' ? 'json' : format)
-  if (isOther && decoded + facts.failed > 0) return 'format'
+  // A schema that is no record fills `_value` too, so a stated type of it does not show the format.
+  if (isOther && decoded + facts.failed > 0 && !(facts.isEmpty && facts.decodedWithSchema > 0)) return 'format'
   if (registry === 'different') return 'other schema'
   if (registry === 'unknown' && unknown > 0) return 'no schema'
   if (registry === 'same' || facts.decodedWithSchema > 0) return null
@@ -77,16 +78,17 @@ export class DecodingCheck {
   constructor(options: DecodingCheckOptions) {
     const { schema, sources } = tableColumnsOf(options.base)
     const id = sources.values().reduce((highest, { namedBy = 0 }) => Math.max(highest, namedBy), 0)
-    const columns = valueColumnsIn(schema).filter((column) => sources.has(column.id))
-    const formats = columns.flatMap((column): DecodingFacts['formats'] => {
-      const [name] = fieldNamesOf(column, sources)
+    const used =
+      jsonProperty<UsedSchema>(options.base.properties, SCHEMA_PROPERTY) ?? (id > 0 ? { schema: `ids/${id}` } : null)
+    const formats = valueColumnsIn(schema).flatMap((column): DecodingFacts['formats'] => {
+      const [name] = sources.has(column.id) ? fieldNamesOf(column, sources) : []
       if (name === undefined) return []
       if (name !== VALUE_COLUMN || sources.get(column.id)!.namedBy !== undefined) return ['json']
-      return [column.type === 'binary' ? 'bytes' : 'text']
+      const whole = column.type === 'binary' ? (['bytes'] as const) : (['text', 'bytes'] as const)
+      return used === null ? whole : [...whole, 'json']
     })
     this.#options = options
-    this.#used =
-      jsonProperty<UsedSchema>(options.base.properties, SCHEMA_PROPERTY) ?? (id > 0 ? { schema: `ids/${id}` } : null)
+    this.#used = used
     this.#table = { formats, isEmpty: sources.values().every(({ isStated }) => isStated) }
   }
 

@@ -125,6 +125,27 @@ test('a forgotten --format stops a table of text', async () => {
   assert.deepEqual(await fixture.column('_value'), ['one', 'two'])
 })
 
+test('a table of text may continue with bytes, because they fill its column', async () => {
+  await using fixture = await SyncFixture.start()
+  for (const format of ['text', 'bytes'] as const) {
+    fixture.log.append([format])
+    await fixture.sync({ format })
+  }
+  assert.deepEqual(await fixture.column('_value'), ['text', 'bytes'])
+})
+
+test('a stated type of the whole value stops no format that fills it', async () => {
+  for (const format of ['auto', 'bytes'] as const) {
+    await using fixture = await SyncFixture.start()
+    const encode = encoderOf(fixture.registry, { subject: 't-value', type: 'AVRO', schema: { type: 'string' } })
+    for (const value of [encode('a'), 'stray', encode('b')]) {
+      fixture.log.append([value])
+      await fixture.sync({ format, columns: ['_value=string'] })
+    }
+    assert.equal((await fixture.column('_value')).filter(Boolean).length, format === 'auto' ? 2 : 3)
+  }
+})
+
 test('a stray record stops no table, with or without a registry', async () => {
   for (const hasSchema of [true, false]) {
     await using fixture = await SyncFixture.start()
