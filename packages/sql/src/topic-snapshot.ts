@@ -221,7 +221,7 @@ export class TopicSnapshot implements Disposable {
       skipped.push(`latest.${name} omits ${records(keylessCount)} without a key`)
     const { forms } = this.#writer.keyForms
     if (view === 'latest' && forms.length > 1)
-      skipped.push(
+      remarks.push(
         `latest.${name} takes keys of different forms for different rows: ${forms.map(formText).join(' and ')}`,
       )
     return [...losses.map((text) => ({ text, isLoss: true })), ...remarks.map((text) => ({ text, isLoss: false }))]

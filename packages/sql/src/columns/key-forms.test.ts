@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type KeyField, KeyForms } from './key-forms.ts'
+import { formText, type KeyField, KeyForms } from './key-forms.ts'
 
 /** A string that starts with a digit stands for a decimal. */
 const fieldsOf = (key: object): KeyField[] =>
@@ -33,4 +33,14 @@ test('a null has any type, and a decimal with further places is not rounded', ()
   const keys = new KeyForms()
   for (const a of [null, '1.5', null]) keys.addRespelled(fieldsOf({ a }))
   assert.deepEqual([keys.addRespelled(fieldsOf({ a: '1.550' })), keys.forms], ['{"a":"1.55"}', [[['a', 'decimal(1)']]]])
+})
+
+test('a single number keeps its first notation, and stays different from a string', () => {
+  const keys = new KeyForms()
+  const given = [{ json: '1' }, { json: '"1.00"', is: 'decimal' }, { json: '"1"' }] as const
+  assert.deepEqual(
+    given.map((key) => keys.addSingle(key)),
+    ['1', '1', '"1"'],
+  )
+  assert.deepEqual(keys.forms.map(formText), ['(number)', 'text'])
 })

@@ -10,7 +10,7 @@ export interface KeyField {
   readonly is?: 'decimal' | 'time' | undefined
 }
 
-/** The name and the type of each field. It is empty for a key that is no record. */
+/** The name and the type of each field. It is empty for text and bytes. Another single value is one field without a name. */
 export type KeyForm = readonly (readonly [name: string, type: string])[]
 
 /** Further forms are not remembered, and not reported. */
@@ -42,6 +42,14 @@ export class KeyForms {
     return `{${fields.map(({ name, json }) => `${JSON.stringify(name)}:${json}`).join(',')}}`
   }
 
+  /** Like `addRespelled`, for a key that is no record. */
+  addSingle(given: Omit<KeyField, 'name'>): string {
+    const wanted = this.forms[0]?.find(([name]) => name === '')?.[1]
+    const { json, type } = inNotationOf(wanted, { name: '', ...given })
+    if (type !== NULL) this.#add(type === 'string' ? [] : [['', type]])
+    return json
+  }
+
   #add(form: KeyForm): void {
     const index = this.forms.findIndex((known) => isSame(known, form))
     const known = this.forms[index]
@@ -52,7 +60,7 @@ export class KeyForms {
 }
 
 export function formText(form: KeyForm): string {
-  return form.length === 0 ? 'one value' : `(${form.map((field) => field.join(' ')).join(', ')})`
+  return form.length === 0 ? 'text' : `(${form.map((field) => field.join(' ').trim()).join(', ')})`
 }
 
 function isSame(a: KeyForm, b: KeyForm): boolean {

@@ -243,8 +243,9 @@ export class RowWriter {
       const decode = this.#keys.get(schema)
       if (decode === undefined) return this.#keys.load(schema)
       const decoded = decode(head, body)
-      const text = keyText(Buffer.isBuffer(decoded) ? decoded.toString() : jsonOf(decoded, null))
-      this.#writeKeyValue(Buffer.isBuffer(decoded) ? decodedJson(decoded.toString()) : decoded)
+      const json = Buffer.isBuffer(decoded) ? decoded.toString() : jsonOf(decoded, null)
+      const text = json.startsWith('"') ? JSON.parse(json) : json
+      this.#writeKeyValue(Buffer.isBuffer(decoded) ? decodedJson(json) : decoded)
       return text
     } catch (error) {
       this.undecodedKeys ??= { reason: (error as Error).message, partition, offset, count: 0 }
@@ -254,9 +255,10 @@ export class RowWriter {
   }
 
   #writeKeyValue(key: Decoded): void {
-    const fields = keyFieldsOf(key)
-    if (fields.length === 0) this.keyForms.add(fields)
-    const text = fields.length === 0 ? keyText(jsonOf(key, null)) : this.keyForms.addRespelled(fields)
+    const text =
+      typeof key === 'object' && 'names' in key
+        ? this.keyForms.addRespelled(key.values.map((value, i) => ({ name: key.names[i]!, ...described(value) })))
+        : this.keyForms.addSingle(described(key))
     this.#spool.text(`${LABEL.keyValue}${stringJson(text)},`)
   }
 
@@ -289,17 +291,8 @@ function oncePerPartition(row: Shape, declare: Declare): () => void {
   }
 }
 
-function keyText(json: string): string {
-  return json.startsWith('"') ? JSON.parse(json) : json
-}
-
-function keyFieldsOf(key: Decoded): KeyField[] {
-  if (typeof key === 'string' || !('is' in key) || key.is !== 'members') return []
-  return key.values.map((value, i) => ({
-    name: key.names[i]!,
-    json: jsonOf(value, null),
-    is: typeof value === 'object' && 'digits' in value ? 'decimal' : undefined,
-  }))
+function described(value: Decoded): Omit<KeyField, 'name'> {
+  return { json: jsonOf(value, null), is: typeof value === 'object' && 'digits' in value ? 'decimal' : undefined }
 }
 
 /** Whether the bytes are valid in a JSON string without escaping. */

@@ -18,11 +18,14 @@ const SCHEMAS_MAX = 10
 const DIGEST_LENGTH = 16
 /** A larger key is data, and its form would inflate the table's metadata. */
 const FORM_LENGTH_MAX = 2_000
+const STRING_OR_SEPARATOR = /("(?:[^"\\]|\\.)*")|[,:]/g
 
 interface KnownKeys {
   readonly forms: readonly KeyForm[]
   /** The ids in the registry, and the digests of the schemas in Connect's envelopes. */
   readonly schemas: readonly string[]
+  /** Whether the first key was JSON with a space after each separator, as Python writes it. */
+  readonly isSpaced?: true | undefined
 }
 
 export class RecordKeys {
@@ -34,6 +37,7 @@ export class RecordKeys {
   readonly #parser = new JsonParser()
   /** Whether the subject TOPIC-key exists. If not, a key that resembles the wire format is probably a binary integer. */
   #hasSubject: boolean | null
+  #isSpaced: KnownKeys['isSpaced']
   #hasWaited = false
 
   constructor(options: DecoderOptions & { readonly base: TableState }, valuesUseRegistry: () => boolean) {
@@ -42,6 +46,7 @@ export class RecordKeys {
     this.#known = jsonProperty<KnownKeys>(base.properties, KEYS_PROPERTY) ?? { forms: [], schemas: [] }
     this.#forms = new KeyForms(this.#known.forms)
     this.#schemas = new Set(this.#known.schemas)
+    this.#isSpaced = this.#known.isSpaced
     const hasUsedRegistry = this.#known.schemas.some((schema) => schema.includes('/'))
     this.#hasSubject = format === 'auto' ? hasUsedRegistry || null : false
     const source = {
@@ -72,8 +77,8 @@ export class RecordKeys {
 
   /** The table properties to commit with the records. */
   properties(): Record<string, string> {
-    const { forms } = this.#forms
-    return forms.length === 0 ? {} : { [KEYS_PROPERTY]: JSON.stringify({ forms, schemas: [...this.#schemas] }) }
+    const known: KnownKeys = { forms: this.#forms.forms, schemas: [...this.#schemas], isSpaced: this.#isSpaced }
+    return known.forms.length === 0 ? {} : { [KEYS_PROPERTY]: JSON.stringify(known) }
   }
 
   /**
@@ -100,15 +105,24 @@ export class RecordKeys {
       const decode = this.#decoders.get(schema)
       if (decode === undefined) return this.#load(schema)
       const decoded = decode(head, body)
-      const fields = fieldsOf(Buffer.isBuffer(decoded) ? this.#parsed(decoded) : decoded)
       this.#addSchema(schema)
-      if (fields.length > 0) return this.#forms.addRespelled(fields)
-      this.#forms.add(fields)
-      const json = Buffer.isBuffer(decoded) ? decoded.toString() : jsonOf(decoded)
-      return json.startsWith('"') ? JSON.parse(json) : json
+      return this.#spelled(decoded)
     } catch {
       return null
     }
+  }
+
+  /** A Buffer is JSON text. */
+  #spelled(decoded: Value): string {
+    const isJson = Buffer.isBuffer(decoded)
+    const fields = fieldsOf(isJson ? this.#parsed(decoded) : decoded)
+    if (fields.length === 0) {
+      const json = this.#forms.addSingle(isJson ? { json: decoded.toString() } : described(decoded))
+      return json.startsWith('"') ? JSON.parse(json) : json
+    }
+    if (isJson && this.#forms.forms.length === 0 && /^\{"[^"]*": /.test(decoded.toString())) this.#isSpaced = true
+    const text = this.#forms.addRespelled(fields)
+    return this.#isSpaced ? text.replace(STRING_OR_SEPARATOR, (token, string) => string ?? `${token} `) : text
   }
 
   #parsed(json: Buffer): Members | null {
@@ -138,9 +152,9 @@ export class RecordKeys {
 
 function fieldsOf(key: Value): KeyField[] {
   if (!(key instanceof Members) || key.names.join().length > FORM_LENGTH_MAX) return []
-  return key.values.map((value, i) => ({
-    name: key.names[i]!,
-    json: jsonOf(value),
-    is: value instanceof Decimal ? 'decimal' : value instanceof Time ? 'time' : undefined,
-  }))
+  return key.values.map((value, i) => ({ name: key.names[i]!, ...described(value) }))
+}
+
+function described(value: Value): Omit<KeyField, 'name'> {
+  return { json: jsonOf(value), is: value instanceof Decimal ? 'decimal' : value instanceof Time ? 'time' : undefined }
 }

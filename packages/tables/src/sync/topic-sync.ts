@@ -166,7 +166,7 @@ export class TopicSync {
     const { formChange, hasFurtherSchema } = keys
     if (formChange !== null) {
       this.#logger.warn(
-        'The keys have other fields or types, so the view takes them for other rows. If they are the same rows, produce a tombstone for each earlier key, and produce its row again',
+        'The keys have other fields or types, so the view may take them for other rows. If they are the same rows, produce a tombstone for each earlier key, and produce its row again',
         { event: 'table.keys-changed', change: formChange },
       )
     } else if (hasFurtherSchema) {
