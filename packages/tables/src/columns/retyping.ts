@@ -2,7 +2,6 @@
  * Gives a field a type to which Iceberg cannot promote its column. A new column takes the name, and a rewrite of the data files copies the
  * values into it (sync/column-rewrite.ts). The former column stays as `NAME_old` and gets no further values, so no value is ever lost.
  */
-
 import { decimalOf, type Field, type PrimitiveType, type StructType, type Type } from '../format/schema.ts'
 import { displacedBy } from '../legacy/displaced-columns.ts'
 import { asBuffer } from '../parquet/column-chunk.ts'
@@ -45,17 +44,11 @@ export function retyped(
   const to = { ...column, id: before.lastColumnId + 1, type }
   const keepsFormer = type !== 'string'
   const { columns } = retired(before, filled)
+  const collected = displaced.map((one) => one.id)
+  const isDropped = (one: Field) => !keepsFormer && !collected.includes(one.id) && from.some(({ id }) => id === one.id)
   const schema = withSiblings(columns.schema, {
     id,
-    change: (fields) =>
-      fields.flatMap((one) => [
-        ...(one.id === id ? [to] : []),
-        ...(keepsFormer ||
-        displaced.some((other) => other.id === one.id) ||
-        !from.some((former) => former.id === one.id)
-          ? [one]
-          : []),
-      ]),
+    change: (fields) => fields.flatMap((one) => [...(one.id === id ? [to] : []), ...(isDropped(one) ? [] : [one])]),
   })
   const sources = new Map(columns.sources)
   for (const one of filled) sources.set(one.id, { ...sources.get(one.id), lineage })
@@ -63,7 +56,7 @@ export function retyped(
     ...inherited,
     fields: [...fieldNamesOf(column, before.sources)],
     lineage: { ...lineage, formerTypes: [...lineage.formerTypes, column.type] },
-    ...(displaced.length > 0 && { collected: displaced.map((one) => one.id) }),
+    ...(collected.length > 0 && { collected }),
     ...source,
   })
   return {
