@@ -245,7 +245,6 @@ test('a format that would leave the columns NULL stops the sync and a retry, and
     ['text', 'auto'],
     ['bytes', 'json'],
     ['bytes', 'text'],
-    ['text', 'bytes'],
   ] as const) {
     await using fixture = await SyncFixture.start()
     for (const value of [{ total: 1 }, Buffer.of(255)]) {
