@@ -35,7 +35,7 @@
  *                                                                  that are no overrides, but copies of the topic's defaults, which
  *                                                                  0.6.0 and earlier do not read
  *   deleted/<id>               { v }                               the tombstone of a deleted topic; only the newest are retained
- *   unclean-election           { v }                               rewritten with each unclean election while a replica is down
+ *   unclean-election           { v }                               rewritten with each election that may lose committed records
  *   partitions/<id>/<first>    { v, partitions: [[replicas, isr, leader, leaderEpoch, partitionEpoch, elr?]] }
  *                                                                  consecutive, from index <first> (6 digits) on; v 2
  *                                                                  while one of them is reassigned: its row continues

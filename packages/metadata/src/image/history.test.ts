@@ -68,6 +68,7 @@ const HISTORY: History = {
   counter: 35,
   revision: 700,
   revisionOffset: 5_000,
+  markedSince: null,
   hold: null,
 }
 

@@ -3,7 +3,8 @@
  * restored store reuses them or skips ahead.
  *
  *   key               document
- *   history/terms     { v, terms: [[id, timeline, first]], revisionOffset }   the latest controller terms, oldest first
+ *   history/terms     { v, terms: [[id, timeline, first]], revisionOffset,    the latest controller terms, oldest first
+ *                       markedSince? }
  *   history/counter   { v, counter }                                          incremented by each commit of a controller
  *   history/hold      { v, id, reason, isOverwritten? }                       exists while the cluster is on hold
  *
@@ -47,6 +48,11 @@ export interface History {
   readonly terms: readonly Term[]
   /** Brokers add this to each revision of the store (`store/shifted-store.ts`). */
   readonly revisionOffset: number
+  /**
+   * The revision since which every controller has marked its unclean elections, or null. A controller of 0.6.0 or earlier marks none, and
+   * drops this field with its first commit.
+   */
+  readonly markedSince: number | null
   readonly counter: number
   /** The revision of the counter's document, or 0 if there is none. */
   readonly revision: number
@@ -60,7 +66,14 @@ export interface Position {
   readonly counter: number
 }
 
-export const NO_HISTORY: History = { terms: [], revisionOffset: 0, counter: 0, revision: 0, hold: null }
+export const NO_HISTORY: History = {
+  terms: [],
+  revisionOffset: 0,
+  markedSince: null,
+  counter: 0,
+  revision: 0,
+  hold: null,
+}
 
 /** Returns the history after the changes. Ignores changes of other documents. Throws DocumentError. */
 export function applyToHistory(history: History, changes: readonly Change[]): History {
@@ -70,7 +83,10 @@ export function applyToHistory(history: History, changes: readonly Change[]): Hi
 function applyChange(history: History, { key, value, revision }: Change): History {
   switch (key) {
     case TERMS_KEY:
-      return { ...history, ...(value === null ? { terms: [], revisionOffset: 0 } : decodeTerms(value)) }
+      return {
+        ...history,
+        ...(value === null ? { terms: [], revisionOffset: 0, markedSince: null } : decodeTerms(value)),
+      }
     case COUNTER_KEY:
       if (value === null) return { ...history, counter: 0, revision: 0 }
       return { ...history, counter: numberOf(decode(key, value)['counter']), revision }
@@ -116,7 +132,8 @@ export function advanceHistory(history: History, term: Pick<Term, 'id' | 'timeli
   if (history.terms.at(-1)?.id !== term.id) {
     const terms = [...history.terms, { ...term, first: counter }].slice(-TERMS_MAX)
     const rows = terms.map(({ id, timeline, first }) => [id, timeline, first])
-    puts.push({ key: TERMS_KEY, value: encode({ terms: rows, revisionOffset: history.revisionOffset }) })
+    const { revisionOffset, markedSince } = history
+    puts.push({ key: TERMS_KEY, value: encode({ terms: rows, revisionOffset, markedSince: markedSince ?? undefined }) })
   }
   return { ifRevision: [{ key: COUNTER_KEY, revision: history.revision }], puts, deletes: [] }
 }
@@ -130,11 +147,12 @@ function decodeHold(text: string): Hold {
   return { id: stringOf(id), reason: stringOf(reason), isOverwritten: isOverwritten === true }
 }
 
-function decodeTerms(text: string): Pick<History, 'terms' | 'revisionOffset'> {
+function decodeTerms(text: string): Pick<History, 'terms' | 'revisionOffset' | 'markedSince'> {
   const fields = decode(TERMS_KEY, text)
   const terms = arrayOf(fields['terms']).map((row) => {
     const [id, timeline, first] = arrayOf(row)
     return { id: stringOf(id), timeline: numberOf(timeline), first: numberOf(first) }
   })
-  return { terms, revisionOffset: numberOf(fields['revisionOffset']) }
+  const markedSince = fields['markedSince'] === undefined ? null : numberOf(fields['markedSince'])
+  return { terms, revisionOffset: numberOf(fields['revisionOffset']), markedSince }
 }

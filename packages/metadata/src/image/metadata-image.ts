@@ -312,7 +312,7 @@ export interface MetadataImage {
   readonly topicsByName: ReadonlyMap<string, TopicImage>
   /** The most recently deleted topics, by id. Only `ottla bucket attach` uses such an id again. */
   readonly tombstones: ReadonlyMap<Uuid, { readonly revision: number }>
-  /** The revision of the latest unclean election during which a replica was down, or 0 if there was none. */
+  /** The revision of the latest election that may have lost committed records, or 0 if there was none. */
   readonly uncleanElectionRevision: number
   /** The dynamic configurations, keyed by `configKey`. */
   readonly configs: ReadonlyMap<string, ConfigImage>

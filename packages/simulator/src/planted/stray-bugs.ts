@@ -15,13 +15,13 @@ export const STRAY_BUGS: readonly PlantedBug[] = [
   }),
   bug('restore-proves-move', 'A broker removes the copy of a partition that restored metadata places elsewhere', {
     file: RULES,
-    from: 'Math.max(image.history.revisionOffset, image.uncleanElectionRevision)',
-    to: 'image.uncleanElectionRevision',
+    from: 'markedSince, revisionOffset, uncleanElectionRevision',
+    to: 'markedSince, uncleanElectionRevision',
   }),
   bug('unclean-election-proves-move', 'A broker removes the copy that an unclean election has bypassed', {
     file: 'broker/src/cluster/controller/partition-writes.ts',
-    from: 'id !== leader && !isAlive(image, id)',
-    to: 'false',
+    from: 'puts.push({ key: UNCLEAN_ELECTION_KEY, value: encodeMarker() })',
+    to: 'void 0',
   }),
   bug('stray-goes-before-sync', 'A broker removes the copy of a moved partition whose replicas are not in sync', {
     file: RULES,

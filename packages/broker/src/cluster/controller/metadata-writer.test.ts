@@ -152,6 +152,29 @@ test('the history begins with the commit that raises the level, and has one entr
   )
 })
 
+test('controllers keep the revision since which elections are marked, and renew it after the term of an earlier release', async () => {
+  const { store, epoch, watcher, writer, within } = await elected()
+  const nextTerm = async () => {
+    const term = await store.write({ [CONTROLLER_KEY]: encodeController(1) })
+    await within(writer.catchUp())
+    await within(writer.commit(CHANGE, term))
+    return term
+  }
+  await within(writer.commit(level(5), epoch))
+  await store.write({
+    [partitionsKey(TOPIC_ID, 0)]: encodePartitions([partitionIn(clusterImage([{}]), 0)]),
+    [topicKey(TOPIC_ID)]: encodeTopic({ name: 't', partitionCount: 1, configs: new Map() }),
+  })
+  await nextTerm()
+  assert.equal(watcher.image.history.markedSince, 0)
+  await store.write({ 'history/terms': '{"v":1,"terms":[["of 0.6.0",0,2]],"revisionOffset":0}' })
+  await within(writer.catchUp())
+  assert.equal(watcher.image.history.markedSince, null)
+  const term = await nextTerm()
+  await nextTerm()
+  assert.equal(watcher.image.history.markedSince, term)
+})
+
 test('a commit from a lagging image conflicts, so that no position of the history is used twice', async () => {
   const { store, epoch, watcher, writer, within } = await elected()
   await within(writer.commit(level(5), epoch))

@@ -107,11 +107,13 @@ export class MetadataWriter {
   /** The history begins with the commit that raises the feature level. */
   #withHistory(set: ChangeSet, epoch: number): ChangeSet {
     const { watcher, random } = this.#options
-    const { features, history } = watcher.image
+    const { features, history, topicsById, revision } = watcher.image
     const changed = set.puts.find(({ key }) => key === FEATURES_KEY)
     if (!hasHistory(changed === undefined ? features : { levels: decodeFeatures(changed.value) })) return set
     if (this.#term?.epoch !== epoch) this.#term = { epoch, id: newUuid(random) }
-    return join(set, advanceHistory(history, { id: this.#term.id, timeline: timelineOf(history) }))
+    // Without topics, no earlier election matters. A new cluster thus starts in lineage 0, which brokers need not record.
+    const markedSince = history.markedSince ?? (topicsById.size === 0 ? 0 : revision)
+    return join(set, advanceHistory({ ...history, markedSince }, { id: this.#term.id, timeline: timelineOf(history) }))
   }
 
   /**

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { loadConfig } from '@ottla/config'
-import { encodePartitions, type PartitionImage, partitionsKey } from '@ottla/metadata'
+import { encodePartitions, type PartitionImage, partitionsKey, UNCLEAN_ELECTION_KEY } from '@ottla/metadata'
 import { type Cluster, clusterImage, partitionIn, TOPIC_ID } from '../../testing/plan-image.ts'
 import { editPartitions, electionRules, PartitionChanges } from './partition-writes.ts'
 
@@ -63,6 +63,25 @@ for (const [rule, fields, violation] of EDITS) {
       editPartitions(clusterImage([{}], { brokers: [1, 2, 4] }), (one) => ({ ...bumped(one), ...fields }))
     if (violation === null) assert.equal(edit().length, 1)
     else assert.throws(edit, violation)
+  })
+}
+
+const ELECTIONS: readonly [rule: string, Partial<PartitionImage>, fenced: number[], isMarked: boolean][] = [
+  ['a member of the ISR', { isr: [2, 3] }, [3], false],
+  ['a member of the ELR', { elr: [2, 3] }, [3], false],
+  ['the longest of all logs', { lastKnownElr: [2, 3] }, [], false],
+  ['a log in doubt while a replica is down', { lastKnownElr: [2, 3] }, [3], true],
+  ['no candidate while the candidate is down', { elr: [3] }, [3], true],
+  ['no candidate while the candidate runs without its disk', { elr: [3] }, [], true],
+]
+for (const [rule, fields, fenced, isMarked] of ELECTIONS) {
+  test(`the election of ${rule} is ${isMarked ? '' : 'not '}marked as unclean`, () => {
+    const image = clusterImage([{ leader: -1, isr: [], ...fields }], { fenced })
+    const [set] = editPartitions(image, (one) => ({ ...bumped(one), leader: 2, isr: [2], leaderEpoch: 5 }))
+    assert.equal(
+      set!.puts.some(({ key }) => key === UNCLEAN_ELECTION_KEY),
+      isMarked,
+    )
   })
 }
 

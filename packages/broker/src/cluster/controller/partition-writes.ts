@@ -49,7 +49,7 @@ export function* editPartitionsInSlices(
       for (const [i, partition] of next.entries()) assertNext(image, partitions[i]!, partition)
       const key = partitionsKey(topicId, first)
       const puts = [{ key, value: encodePartitions(next) }]
-      if (next.some((partition, i) => bypassesAbsentReplica(image, partitions[i]!, partition)))
+      if (next.some((partition, i) => mayBypassReplica(image, partitions[i]!, partition)))
         puts.push({ key: UNCLEAN_ELECTION_KEY, value: encodeMarker() })
       sets.push({ ifRevision: [{ key, revision }], puts, deletes: [] })
     }
@@ -58,12 +58,14 @@ export function* editPartitionsInSlices(
 }
 
 /**
- * Whether the change elects a leader that may lack committed records, while a replica that may have them is down. That replica's broker
- * must preserve its copy, even if the partition then moves away (`partition/storage/stray-rules.ts`).
+ * Whether the change elects a leader that may lack committed records which another replica still has: the leader was no candidate, or its
+ * log could not be compared with all others. Such a replica must be preserved, even if the partition then moves away
+ * (`partition/storage/stray-rules.ts`). Its broker may be alive, and only lack the disk.
  */
-function bypassesAbsentReplica(image: MetadataImage, before: PartitionImage, { leader }: PartitionImage): boolean {
-  if (leader === NO_LEADER || before.isr.includes(leader) || before.elr?.includes(leader)) return false
-  return !hasLeader(image, before) && before.replicas.some((id) => id !== leader && !isAlive(image, id))
+function mayBypassReplica(image: MetadataImage, before: PartitionImage, { leader }: PartitionImage): boolean {
+  if (leader === NO_LEADER || hasLeader(image, before)) return false
+  if (before.isr.includes(leader) || before.elr?.includes(leader)) return false
+  return !before.lastKnownElr?.includes(leader) || before.replicas.some((id) => !isAlive(image, id))
 }
 
 export function withoutPauses<Result>(slices: Iterator<void, Result>): Result {

@@ -270,7 +270,7 @@ test('a recovery keeps all documents but the leased ones, and separates the clus
     { id: 'b', timeline: 0, first: 3 },
     { id: 'new', timeline: 1, first: 4 },
   ]
-  const history = { terms, counter: 4, revisionOffset: 1_000_103, revision: 9, hold: null }
+  const history = { terms, counter: 4, revisionOffset: 1_000_103, markedSince: null, revision: 9, hold: null }
   assert.deepEqual(applyToHistory(NO_HISTORY, changes), history)
 })
 

@@ -7,7 +7,8 @@ import { formerReplicaOf, isObsolete, reasonOf, type StrayReason, strayName } fr
 const UNIQUE = 'a'.repeat(32)
 const OTHER_ID = 'AAAAAAAAAAAAAAAAAAAAAg'
 const TOMBSTONES = new Map([TOPIC_ID, OTHER_ID].map((id) => [id, { revision: 3 }]))
-const RECOVERED = { history: { ...NO_HISTORY, revisionOffset: 70 } }
+const markedSince = (revision: number | null) => ({ history: { ...NO_HISTORY, markedSince: revision } })
+const RECOVERED = { history: { ...NO_HISTORY, markedSince: 0, revisionOffset: 70 } }
 
 interface Case {
   readonly name?: string
@@ -16,7 +17,6 @@ interface Case {
   readonly lineage?: number | null
   readonly partition?: Partial<PartitionImage>
   readonly fenced?: number[]
-  readonly level?: number
   readonly image?: Partial<MetadataImage>
 }
 
@@ -37,15 +37,18 @@ const CASES: readonly [rule: string, Case, StrayReason][] = [
     { lineage: 70, image: { ...RECOVERED, uncleanElectionRevision: 71 } },
     'other-lineage',
   ],
-  ['the cluster cannot detect a restore', { level: 4, lineage: null }, 'other-lineage'],
-  ['the cluster could not detect a restore at the time', { lineage: null }, 'other-lineage'],
+  ['the controller marks no unclean elections', { image: markedSince(null) }, 'other-lineage'],
+  ['a controller has marked none since', { image: markedSince(40) }, 'other-lineage'],
+  ['a controller had marked none before', { lineage: 40, image: markedSince(40) }, 'moved'],
+  ['the lineage was and is unknown', { lineage: null, image: markedSince(null) }, 'other-lineage'],
+  ['the lineage was unknown at the time', { lineage: null }, 'other-lineage'],
   ['an earlier release has left it', { name: `t-0.${UNIQUE}-stray` }, 'unknown-origin'],
   ['it has no topic id', { topicId: null }, 'unknown-origin'],
 ]
 for (const [rule, given, reason] of CASES) {
   test(`${rule}: ${reason}`, () => {
-    const { index = 0, lineage = 0, topicId = TOPIC_ID, fenced = [], level = 5 } = given
-    const image = clusterImage([given.partition ?? {}], { fenced, levels: { 'ottla.metadata': level } })
+    const { index = 0, lineage = 0, topicId = TOPIC_ID, fenced = [] } = given
+    const image = { ...clusterImage([given.partition ?? {}], { fenced }), ...markedSince(0) }
     const name = given.name ?? strayName('t', { index, lineage }, UNIQUE)
     assert.equal(reasonOf({ name, topicId }, { ...image, ...given.image }), reason)
     assert.equal(isObsolete(reason), ['deleted', 'moved'].includes(reason))

@@ -9,10 +9,10 @@
  *    changed since the copy was last a replica.
  *
  * The lineage is a number that changes whenever the cluster may lose committed records that an absent broker still has: at a recovery of
- * the metadata, and at an unclean election while a replica is down. It is unknown below level 5 of `ottla.metadata`, where a restore leaves
- * no trace.
+ * the metadata, at an unclean election, and after the term of a controller that does not mark such elections. It is unknown during that term,
+ * and below level 5 of `ottla.metadata`, where there is no history.
  */
-import { hasHistory, isAlive, type MetadataImage, type PartitionImage } from '@ottla/metadata'
+import { isAlive, type MetadataImage, type PartitionImage } from '@ottla/metadata'
 
 /** The maximum length of a file name, including its suffix. */
 export const NAME_LENGTH_MAX = 255
@@ -38,8 +38,9 @@ export type StrayReason =
   /** An earlier release or an operator has left the stray, or it is the older of two copies. */
   | 'unknown-origin'
 
-export function lineageOf(image: MetadataImage): number | null {
-  return hasHistory(image.features) ? Math.max(image.history.revisionOffset, image.uncleanElectionRevision) : null
+export function lineageOf({ history, uncleanElectionRevision }: MetadataImage): number | null {
+  const { markedSince, revisionOffset } = history
+  return markedSince === null ? null : Math.max(markedSince, revisionOffset, uncleanElectionRevision)
 }
 
 /** Returns the name of a former replica's stray. `unique` has 32 hexadecimal digits. A long topic name is shortened. */
