@@ -122,7 +122,7 @@ const AWAITING = 'awaiting-replicas'
 const STRAY_REASONS: Readonly<Record<string, string>> = {
   deleted: 'the topic was deleted; the broker is removing it',
   moved: 'the partition has moved; the broker is removing it',
-  [AWAITING]: 'the partition has moved; removed once its replicas are in sync',
+  [AWAITING]: "may be needed until the partition's replicas are in sync",
   'unknown-partition': 'the metadata has no record of this partition',
   'other-lineage': "may have records that the partition's replicas lack",
   'unknown-origin': 'left by an earlier release, or an older copy',

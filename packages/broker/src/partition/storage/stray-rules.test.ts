@@ -30,6 +30,8 @@ const CASES: readonly [rule: string, Case, StrayReason][] = [
   ['a replica is out of sync', { partition: { isr: [1, 2] } }, 'awaiting-replicas'],
   ['a replica in the ISR is down', { fenced: [3] }, 'awaiting-replicas'],
   ['the partition has no leader', { partition: { leader: -1 } }, 'awaiting-replicas'],
+  ['a copy of another lineage may be needed', { lineage: 1, partition: { leader: -1 } }, 'awaiting-replicas'],
+  ['an older copy may be needed', { name: `t-0.${UNIQUE}-stray`, partition: { leader: -1 } }, 'awaiting-replicas'],
   ['the metadata was recovered since', { image: RECOVERED }, 'other-lineage'],
   ['the metadata was recovered before', { lineage: 70, image: RECOVERED }, 'moved'],
   [

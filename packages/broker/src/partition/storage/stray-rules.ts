@@ -17,6 +17,8 @@ import { isAlive, type MetadataImage, type PartitionImage } from '@ottla/metadat
 /** The maximum length of a file name, including its suffix. */
 export const NAME_LENGTH_MAX = 255
 
+/** Finds the partition index in the name of any stray. */
+const INDEX = /-(\d+)\.\w+-stray$/
 const FORMER_REPLICA = /-(\d+)\.[0-9a-f]{32}_(\d+|unknown)-stray$/
 
 /** The partition of which a stray was a replica, and the lineage at that time. */
@@ -29,7 +31,7 @@ export type StrayReason =
   /** The metadata proves that the stray is obsolete. */
   | 'deleted'
   | 'moved'
-  /** The partition has moved, but not all its replicas are in sync yet. */
+  /** Not all replicas of the partition are in sync, so it may need the stray, whatever its origin. */
   | 'awaiting-replicas'
   /** The metadata has neither the partition nor a tombstone. */
   | 'unknown-partition'
@@ -60,14 +62,15 @@ export function reasonOf(
   { name, topicId }: { readonly name: string; readonly topicId: string | null },
   image: MetadataImage,
 ): StrayReason {
-  const former = formerReplicaOf(name)
-  if (former === null || topicId === null) return 'unknown-origin'
+  if (topicId === null) return 'unknown-origin'
   const topic = image.topicsById.get(topicId)
+  const partition = topic?.partitions[Number(INDEX.exec(name)?.[1])]
+  if (partition !== undefined && !isFullyInSync(image, partition)) return 'awaiting-replicas'
+  const former = formerReplicaOf(name)
+  if (former === null) return 'unknown-origin'
   if (topic === undefined && image.tombstones.has(topicId)) return 'deleted'
-  const partition = topic?.partitions[former.index]
   if (partition === undefined) return 'unknown-partition'
-  if (former.lineage === null || former.lineage !== lineageOf(image)) return 'other-lineage'
-  return isFullyInSync(image, partition) ? 'moved' : 'awaiting-replicas'
+  return former.lineage !== null && former.lineage === lineageOf(image) ? 'moved' : 'other-lineage'
 }
 
 export function isObsolete(reason: StrayReason): boolean {
