@@ -6,6 +6,9 @@ import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, errorText, exitCode
 import { counterpartOf } from './other-tools.ts'
 import { buildProgram, pathOf } from './program.ts'
 
+/** Other commands succeed when their reader leaves, as `head` does. With these, exit code 0 lets a script stop a broker. */
+const VERDICT_COMMANDS = ['broker can-stop', 'cluster restart']
+
 /** Resolves with the exit code when all output is written. Writes errors to standard error, and never rejects. */
 export async function runCommand(args: readonly string[], context: CommandContext): Promise<number> {
   const { streams } = context
@@ -19,15 +22,19 @@ export async function runCommand(args: readonly string[], context: CommandContex
 
 async function runToCompletion(args: readonly string[], context: CommandContext): Promise<number> {
   const { streams, signal } = context
+  let isVerdict = false
   try {
     const program = buildProgram(async (act) => await act(context), args)
+    program.hook('preAction', (_, command) => {
+      isVerdict = VERDICT_COMMANDS.includes(pathOf(command))
+    })
     configureOutput(program, context)
     if (args.length === 0) program.outputHelp()
     else await program.parseAsync(asOption(args), { from: 'user' })
     return EXIT_OK
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_OK : EXIT_USAGE
-    if (streams.outputClosed.aborted) return EXIT_OK
+    if (streams.outputClosed.aborted) return isVerdict ? EXIT_FAILED : EXIT_OK
     if (signal.aborted) return EXIT_INTERRUPTED
     streams.writeError(`ottla: ${errorText(error)}\n`)
     return exitCodeOf(error)

@@ -4,8 +4,8 @@ import { runInMemory } from '../testing/cli-fixture.ts'
 import { threeMachines } from '../testing/three-machines.ts'
 
 /** Three brokers with a topic that needs two of them. Broker 1 is the controller. */
-async function fixture() {
-  const machines = await threeMachines()
+async function fixture(settings: Readonly<Record<string, string>> = {}) {
+  const machines = await threeMachines(settings)
   await machines.ottla('topic create orders --partitions 3 --replication-factor 3 --config min.insync.replicas=2')
   const calls: string[] = []
   const bounce = async (id: number): Promise<null> => {
@@ -13,13 +13,13 @@ async function fixture() {
     await machines.launch(id)
     return null
   }
-  const restart = (more: string, act: (id: number) => Promise<string | null> = bounce) => {
+  const restart = (more: string, act: (id: number) => Promise<string | null> = bounce, signal?: AbortSignal) => {
     const runShell = (command: string, variables: Readonly<Record<string, string>>) => {
-      calls.push(`${command} ${variables['BROKER_ID']}@${variables['HOST']}`)
+      calls.push(`${command} ${variables['BROKER_IDS']}@${variables['HOST']}`)
       return act(Number(variables['BROKER_ID']))
     }
     const args = `cluster restart --command go --timeout 10s ${more}`.trim().split(' ')
-    return runInMemory({ ...machines, runShell }, args)
+    return runInMemory({ ...machines, runShell, ...(signal && { signal }) }, args)
   }
   return { ...machines, calls, bounce, restart }
 }
@@ -89,4 +89,90 @@ test('a partition with one replica is named beforehand, and needs an option', as
   assert.equal((await one.run('broker can-stop 2 --wait 1h')).code, 1)
   const { code, text } = await one.restart('2 --execute --allow-unavailable')
   assert.deepEqual([code, one.calls], [0, ['go 2@host-2']], text)
+})
+
+test('a command that hangs is reported, and ends the restart at the timeout', async () => {
+  await using one = await fixture()
+  const { code, text } = await one.restart('--execute', () => new Promise(() => {}))
+  assert.deepEqual([code, one.calls], [1, ['go 2@host-2']])
+  assert.match(text, /Waiting: the command for broker 2 is still running\n.* 2 3 1 …\n.*Timed out: the command for/)
+})
+
+test('a command that outlasts the idle time of a connection has not thereby restarted its broker', async () => {
+  await using one = await fixture({ 'connections.max.idle.ms': '2000' })
+  const { code, text } = await one.restart('2 --execute', () => one.time.sleep(8_000).then(() => null))
+  assert.equal(code, 1, text)
+  assert.match(text, /the command has not stopped broker 2/)
+})
+
+test('an interruption waits for the running command, and lists its broker as remaining', async () => {
+  await using one = await fixture()
+  const interrupting = new AbortController()
+  let hasEnded = false
+  const act = async (id: number) => {
+    interrupting.abort()
+    await one.time.sleep(3_000)
+    return await one.bounce(id).finally(() => (hasEnded = true))
+  }
+  const { code, text } = await one.restart('--execute', act, interrupting.signal)
+  assert.deepEqual([code, hasEnded, one.calls], [130, true, ['go 2@host-2']])
+  assert.match(text, /ottla cluster restart 2 3 1 …/)
+})
+
+test('a closed output turns neither a no nor an unfinished restart into a success', async () => {
+  await using one = await fixture()
+  const closed = { ...one, outputClosed: AbortSignal.abort() }
+  for (const line of ['broker can-stop 2 3', 'cluster restart --execute --command go'])
+    assert.equal((await runInMemory(closed, line.split(' '))).code, 1, line)
+})
+
+test('the brokers of one ottla start are one step, also after brokers.per.host was lowered', async () => {
+  await using one = await fixture()
+  await one.start(1002)
+  const { code, text } = await one.restart('1002 3 --execute', async (id) => {
+    for (const each of id === 2 ? [2, 1002] : [id]) await one.bounce(each)
+    return null
+  })
+  assert.deepEqual([code, one.calls.toSorted()], [0, ['go 2 1002@host-2', 'go 3@host-3']], text)
+})
+
+test('a broker that dies before its turn goes first', async () => {
+  await using one = await fixture()
+  await one.start(4)
+  const { code, text } = await one.restart('--execute', async (id) => {
+    if (id === 2) await one.end(4)
+    return await one.bounce(id)
+  })
+  assert.deepEqual([code, one.calls], [0, ['go 2@host-2', 'go 4@host-4', 'go 3@host-3', 'go 1@own']], text)
+})
+
+test('an internal topic that needs all its replicas is named beforehand', async () => {
+  await using one = await fixture()
+  await one.ottla(
+    'topic create __consumer_offsets --partitions 2 --replication-factor 3 --config min.insync.replicas=3',
+  )
+  const { code, text } = await one.restart('--execute')
+  assert.deepEqual([code, one.calls], [1, []])
+  assert.match(text, /^__consumer_offsets +0,1 +1,2,3$/m)
+})
+
+test('a topic that the user cannot describe prevents a verdict', async () => {
+  const authorizer = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
+  await using one = await fixture({ 'authorizer.class.name': authorizer, 'allow.everyone.if.no.acl.found': 'true' })
+  await one.ottla('acl add User:other --allow read --topic orders')
+  for (const { code, text } of [await one.run('broker can-stop 2'), await one.restart('--execute')])
+    assert.deepEqual([code, /Cannot check all partitions/.test(text), one.calls], [6, true, []], text)
+})
+
+test('a move that is stuck neither stops the restart nor counts as a replica in sync', async () => {
+  await using one = await fixture()
+  await one.start(4)
+  await one.stop(4)
+  const partitions = [{ topic: 'orders', partition: 0, replicas: [1, 2, 4] }]
+  one.files.replaceFile('/plan.json', Buffer.from(JSON.stringify({ version: 1, partitions })))
+  await one.ottla('cluster reassign /plan.json --execute')
+  const { code, text } = await one.restart('2 --execute')
+  assert.deepEqual([code, one.calls], [0, ['go 2@host-2']], text)
+  await one.stop(3)
+  assert.match((await one.run('broker can-stop 2')).text, /^orders +0 +1 +2 +(3,4|4,3)$/m)
 })

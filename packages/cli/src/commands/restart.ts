@@ -1,7 +1,8 @@
 /** Implements `ottla cluster restart`, a rolling restart with the operator's own command, and its check `ottla broker can-stop`. */
 
 import type { Client } from '@ottla/client'
-import { describeConfigs, listBrokers } from '@ottla/client/admin'
+import { listBrokers } from '@ottla/client/admin'
+import { HOST_ID_STEP } from '@ottla/config'
 import { brokerHosts } from '@ottla/insight/cluster'
 import { type Replication, readReplication, shortfallsOf, unavoidableShortfalls } from '@ottla/insight/restart'
 import { UsageError } from '../arguments.ts'
@@ -13,7 +14,6 @@ import { controllerLast, RollingRestart, type Step } from '../restart/rolling-re
 import { brokersText, shortfallText, waitForCluster } from '../restart/waits.ts'
 
 const TIMEOUT_MS = 30 * 60_000
-const PER_HOST = 'brokers.per.host'
 
 type Brokers = Awaited<ReturnType<typeof listBrokers>>
 
@@ -62,7 +62,7 @@ interface RestartOptions extends StopOptions {
 }
 
 export async function restart(context: CommandContext, ids: readonly number[], options: RestartOptions): Promise<void> {
-  const { command = '', execute = false, allowUnavailable: allowsUnavailable = false } = options
+  const { command = '', execute = false, byHost = false, allowUnavailable: allowsUnavailable = false } = options
   const { signal, runShell } = context
   if (execute && command.trim() === '')
     throw new UsageError(`--execute needs --command, for example: --command 'ssh "$HOST" systemctl restart ottla'`)
@@ -71,7 +71,6 @@ export async function restart(context: CommandContext, ids: readonly number[], o
   checkRegistered(ids, registered)
   const replication = await readReplication(client, { signal, isConfirmed: true })
   const chosen = ids.length > 0 ? ids : [...replication.alive]
-  const byHost = options.byHost === true || (await sharesProcess(client, { replication, signal }))
   const steps = controllerLast(await stepsOf(client, { registered, chosen, byHost }), replication)
   const planned = steps.flatMap(({ brokers }) => brokers)
   const omitted = ids.length > 0 ? [] : registered.map(({ nodeId }) => nodeId).filter((id) => !planned.includes(id))
@@ -109,15 +108,12 @@ function checkRegistered(ids: readonly number[], registered: Brokers): void {
     throw new NotFoundError(`Broker ${unknown} is not in the cluster: run "ottla cluster" to list the brokers`)
 }
 
-/** Whether a host runs several brokers in one `ottla start`, so that they stop together. */
-async function sharesProcess(
-  client: Client,
-  { replication: { alive, unresponsive }, signal }: { readonly replication: Replication; readonly signal: AbortSignal },
-): Promise<boolean> {
-  const resources = [...alive.difference(unresponsive)].map((id) => ({ type: 'broker', name: `${id}` }) as const)
-  const described = await describeConfigs(client, resources, { names: [PER_HOST], signal })
-  for (const { error } of described) if (error !== null) throw error
-  return described.some(({ entries }) => entries.some(({ name, value }) => name === PER_HOST && Number(value) > 1))
+/**
+ * Whether a host runs several brokers in one `ottla start`, so that they stop together. Their ids show that. `brokers.per.host` does not,
+ * because the brokers that it no longer includes run until they have been drained.
+ */
+function sharesProcess(hosts: ReadonlyMap<number, string>): boolean {
+  return hosts.entries().some(([id, host]) => id >= HOST_ID_STEP && hosts.get(id % HOST_ID_STEP) === host)
 }
 
 async function stepsOf(
@@ -125,7 +121,8 @@ async function stepsOf(
   { registered, chosen, byHost }: { registered: Brokers; chosen: readonly number[]; byHost: boolean },
 ): Promise<Step[]> {
   const hosts = await brokerHosts(client, registered)
-  const groups = [...Map.groupBy(registered, ({ nodeId }) => (byHost ? hosts.get(nodeId) : nodeId)).values()]
+  const isStepHost = byHost || sharesProcess(hosts)
+  const groups = [...Map.groupBy(registered, ({ nodeId }) => (isStepHost ? hosts.get(nodeId) : nodeId)).values()]
   return groups
     .filter((group) => group.some(({ nodeId }) => chosen.includes(nodeId)))
     .map((group) => {

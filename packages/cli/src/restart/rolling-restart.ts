@@ -75,7 +75,7 @@ export class RollingRestart {
     const others = this.#pending.filter(({ brokers }) => !brokers.includes(controllerId))
     const judged = (others.length > 0 ? others : this.#pending).map((step) => {
       const running = step.brokers.filter((id) => alive.has(id))
-      return { step, running, obstacle: this.#obstacleTo(running, replication) }
+      return { step, running, obstacle: running.length === 0 ? null : this.#obstacleTo(step.brokers, replication) }
     })
     const ready = judged.filter(({ obstacle }) => obstacle === null)
     const chosen = ready.find(({ running }) => running.length === 0) ?? ready[0]
@@ -89,17 +89,19 @@ export class RollingRestart {
     return shortfalls.length === 0 ? null : shortfallText(stopping, shortfalls)
   }
 
+  /** The command is never killed, because it may be installing a package. An interruption waits for it, and a timeout leaves it running. */
   async #restart({ brokers, host, rack }: Step, running: readonly number[]): Promise<void> {
     const { client, signal, run } = this.#options
     using watch = new ProcessWatch(client)
     for (const id of running) await watch.add(id, signal)
     signal.throwIfAborted()
-    const failure = await run({
-      HOST: host,
-      BROKER_ID: `${brokers[0]}`,
-      BROKER_IDS: brokers.join(' '),
-      RACK: rack ?? '',
-    })
+    const command = run({ HOST: host, BROKER_ID: `${brokers[0]}`, BROKER_IDS: brokers.join(' '), RACK: rack ?? '' })
+    let verdict: Verdict<string | null> = { obstacle: `the command for ${brokersText(brokers)} is still running` }
+    const ended = command.then((result) => (verdict = { result }))
+    // Without requests, a broker would close the watched connection as idle, and seem to have stopped.
+    const failure = await waitFor(() => watch.running(signal).then(() => verdict), this.#waiting).finally(() =>
+      signal.aborted ? ended : null,
+    )
     if (failure !== null) throw new CommandError(`The command failed for ${brokersText(brokers)}: ${failure}`)
     await waitFor(async () => {
       const left = await watch.running(signal)

@@ -66,11 +66,20 @@ interface InMemory {
   /** Whether `text` includes the line in which a destructive command names its cluster. Default: false. */
   readonly showsCluster?: boolean
   readonly runShell?: CommandContext['runShell']
+  /** Aborted when the reader of the output leaves. */
+  readonly outputClosed?: AbortSignal
 }
 
 /** Runs a command against the broker named `own` on an in-memory network. `text` contains both output streams. */
 export async function runInMemory(
-  { time, network, runShell, showsCluster = false, signal = new AbortController().signal }: InMemory,
+  {
+    time,
+    network,
+    runShell,
+    outputClosed = new AbortController().signal,
+    showsCluster = false,
+    signal = new AbortController().signal,
+  }: InMemory,
   args: readonly string[],
   disk = new MemoryDisk(),
 ): Promise<{ code: number; text: string }> {
@@ -81,7 +90,7 @@ export async function runInMemory(
   }
   const ports = { network: network.join('operator'), clock: time, timers: time, random: seededRandom(1) }
   const context = {
-    streams: fakeStreams({ write, writeError: write, wholeFile: async (path) => disk.readFile(path) }),
+    streams: fakeStreams({ write, writeError: write, outputClosed, wholeFile: async (path) => disk.readFile(path) }),
     clock: time,
     disk,
     signal,

@@ -10,8 +10,8 @@ import { loadedApis } from '@ottla/broker/testing/loaded-apis.ts'
 import { MemoryStore, StoreView } from '@ottla/metadata/memory'
 import { runInMemory } from './cli-fixture.ts'
 
-/** Commands are bootstrapped at broker 1. */
-export async function threeMachines() {
+/** Commands are bootstrapped at broker 1. Broker 1002 shares the host of broker 2, as with `brokers.per.host`. */
+export async function threeMachines(common: Readonly<Record<string, string>> = {}) {
   await loadedApis()
   const [time, store, files] = [new FakeTime(), new MemoryStore(), new MemoryDisk()]
   const network = new MemoryNetwork({ timers: time })
@@ -19,7 +19,7 @@ export async function threeMachines() {
   let starts = 0
   /** Starts a broker with an empty disk. Another caller must advance the time. */
   const launch = async (id: number, more: Readonly<Record<string, string>> = {}) => {
-    const host = id === 1 ? 'own' : `host-${id}`
+    const host = id === 1 ? 'own' : `host-${id % 1000}`
     const ports = {
       clock: time,
       timers: time,
@@ -29,8 +29,8 @@ export async function threeMachines() {
       bootId: () => host,
       openStore: async () => new StoreView(store),
     }
-    const settings = { 'node.id': `${id}`, ...more }
-    brokers.set(id, await Broker.start({ storage: 'memory', host, port: 9092, settings, ports }))
+    const settings = { 'node.id': `${id}`, ...common, ...more }
+    brokers.set(id, await Broker.start({ storage: 'memory', host, port: id < 1000 ? 9092 : 9102, settings, ports }))
   }
   const end = (id: number) => brokers.get(id)![Symbol.asyncDispose]()
   const start = (id: number, more?: Readonly<Record<string, string>>) => time.until(launch(id, more))
