@@ -42,6 +42,22 @@ test('a topic that another producer has reached first waits for the batch that f
   assert.equal(await produceError(first, afterGivingUp), 'NONE', 'A producer that gives up continues in a new epoch')
 })
 
+test('a disk that is freed again waits for the batch that its reserve has rejected', async () => {
+  await using fixture = await BrokerFixture.start({ settings: { 'log.disk.reserve.bytes': '100000000' } })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const errors = [await produceError(client, batchOf())]
+  for (const [capacityBytes, ...sequences] of [
+    [90_000_000, 0],
+    [900_000_000, 1, 0, 1],
+  ]) {
+    fixture.disk.capacityBytes = capacityBytes!
+    await fixture.time.run(10_000)
+    for (const sequence of sequences) errors.push(await produceError(client, batch(sequence)))
+  }
+  assert.deepEqual(errors, ['NONE', 'KAFKA_STORAGE_ERROR', OUT_OF_ORDER, 'NONE', 'NONE'])
+})
+
 test('the parts of a batch that was too large are stored before the next batch', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()

@@ -5,6 +5,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { emptyImage, type TopicImage } from '@ottla/metadata'
 import { errorName, type RequestInputOf } from '@ottla/protocol'
 import type { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { RejectedBatches } from '../partition/leader/rejected-batches.ts'
 import { ClientQuotas } from '../quotas/client-quotas.ts'
 import { call, type Denied } from '../testing/admin-fixture.ts'
 import { agreeingTransactions } from '../testing/agreeing-transactions.ts'
@@ -22,7 +23,8 @@ const TRANSACTIONAL = { transactional: true, producerId: 7, producerEpoch: 0, ba
 /** The topic `t`, which is in the broker's metadata but has no replica on the broker. */
 const TOPIC: TopicImage = { id: KNOWN_ID, name: 't', internal: false, configs: new Map(), partitions: [], revision: 1 }
 const image = () => ({ ...emptyImage, topicsByName: new Map([['t', TOPIC]]), topicsById: new Map([[KNOWN_ID, TOPIC]]) })
-const partitions = { find: () => undefined, isOffline: () => false } as unknown as Parameters<
+const rejectedBatches = new RejectedBatches(new FakeTime())
+const partitions = { find: () => undefined, isOffline: () => false, rejectedBatches } as unknown as Parameters<
   typeof produce
 >[0]['partitions']
 

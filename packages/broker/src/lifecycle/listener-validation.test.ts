@@ -120,7 +120,14 @@ async function change(
   let { config } = loadConfig({ overrides: { ...FILE, ...file } })
   const stored = new Map(Object.entries(replaced ?? {}))
   config = config.withDynamic({ broker: stored })
-  const ports = { network: { listen }, clock: time, timers: time, logger, certificateFiles: files }
+  const ports = {
+    network: { listen },
+    clock: time,
+    timers: time,
+    logger,
+    certificateFiles: files,
+    memoryBytesMax: () => 2 ** 30,
+  }
   const shared = { ports, config: () => config, image: () => withEndpoints(registered) }
   const listeners = new BrokerListeners({ ...shared, limits: new ConnectionLimits(), isAlone: true } as never)
   const budget = new ByteBudget('frames', 1_000_000)

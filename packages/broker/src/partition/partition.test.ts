@@ -499,10 +499,7 @@ for (const [topicName, usableBytes, outcome] of [
     )
     disk.usableBytes = 50_000
     reserve.measure()
-    assert.equal(
-      one.rejection(1, { ...first, baseSequence: 1 }),
-      outcome === 'appended' ? outcome : 'OUT_OF_ORDER_SEQUENCE_NUMBER',
-    )
+    assert.equal(one.rejection(1, first), 'appended')
   })
 }
 
