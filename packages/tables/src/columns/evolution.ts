@@ -393,11 +393,14 @@ function keepDeclared(shape: Shape): void {
   for (const family of Object.values(FAMILIES)) if (!(shape.declaredKinds & family)) shape.kinds &= ~family
 }
 
+/** Values that a column has rejected for their JSON type do not count, so that they cannot outnumber its valid ones. */
 function dropOutliers(shape: Shape): void {
   if (shape.declaredKinds !== 0) return
-  const total = Object.values(shape.counts).reduce((sum, count) => sum + count)
-  for (const [name, count] of Object.entries(shape.counts))
-    if (count < SHARE_MIN * total) shape.kinds &= ~FAMILIES[name as keyof typeof FAMILIES]
+  const counts = Object.entries(shape.counts)
+    .map(([name, count]) => ({ family: FAMILIES[name as keyof typeof FAMILIES], count }))
+    .filter(({ family }) => shape.kinds & family)
+  const total = counts.reduce((sum, { count }) => sum + count, 0)
+  for (const { family, count } of counts) if (count < SHARE_MIN * total) shape.kinds &= ~family
 }
 
 /** Whether the slot has only ever had empty lists and objects. */

@@ -238,6 +238,12 @@ test('text has one spelling for a value, whether it was copied or written later'
   }
 })
 
+test('a fraction among many rejected strings still retypes its column', async () => {
+  await using fixture = await SyncFixture.start()
+  await fixture.commit(of(1), of(...Array(20).fill(''), 0.5))
+  assert.deepEqual([await fixture.column('x'), (await fixture.rows('orders_rejected')).length], [[1, 0.5], 20])
+})
+
 test('a format that would leave the columns NULL stops the sync and a retry, and no warning recommends one', async () => {
   for (const [own, other] of [
     ['auto', 'text'],
