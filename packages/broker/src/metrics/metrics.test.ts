@@ -5,7 +5,7 @@ import { NodeNetwork } from '@ottla/base/network'
 import { selfSigned, testClientTls } from '@ottla/base/testing/certificates.ts'
 import { securedNetwork } from '@ottla/base/tls'
 import { openClient } from '@ottla/client'
-import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
+import { alterGroupOffsets, alterPartitionReassignments, createTopics, describeTopics } from '@ottla/client/admin'
 import { GroupConsumer } from '@ottla/client/consumer'
 import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
@@ -17,8 +17,10 @@ import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
+import { waitUntil } from '../../../../tests/support/wait-until.ts'
 import { Broker } from '../broker.ts'
 import type { DescribedMirror } from '../link/links.ts'
+import { LocalCluster } from '../local-cluster.ts'
 import { batchOf, produceRequest } from '../testing/broker-fixture.ts'
 import { httpGet } from '../testing/http-get.ts'
 import { RawClient } from '../testing/raw-client.ts'
@@ -80,6 +82,35 @@ test('the metrics are valid Prometheus text, and reflect client activity', async
   assert.equal(samples.get('ottla_log_deleted_bytes_total'), 0)
   assert.equal(samples.get('ottla_log_removals_waiting'), 0)
   assert.ok(samples.get('process_resident_memory_bytes')! > 1_000_000)
+})
+
+test('a missing replica makes a partition under-replicated, unless a move is adding it', async () => {
+  const http = { host: '127.0.0.1', port: 0 }
+  await using cluster = await LocalCluster.start({ brokers: 3, storage: 'memory', port: 0, http })
+  const [leader, ...others] = cluster.brokers
+  await using client = await openClient({ bootstrap: leader!.bootstrap })
+  await createTopics(client, [
+    {
+      name: 't',
+      assignments: [
+        [1, 2],
+        [1, 2],
+      ],
+    },
+    { name: 'single', assignments: [[1]] },
+  ])
+  for (const broker of others) await broker[Symbol.asyncDispose]()
+  const moves = [
+    { topic: 'single', partition: 0, replicas: [3] },
+    { topic: 't', partition: 0, replicas: [1, 3] },
+  ]
+  for (const { error } of await alterPartitionReassignments(client, moves)) assert.ifError(error)
+  await waitUntil(
+    'the moves to be published',
+    async () => (await describeTopics(client, ['single']))[0]!.partitions[0]!.replicas.length === 2,
+  )
+  const samples = parse((await httpGet(leader!.httpPort!, '/metrics')).body)
+  assert.equal(samples.get('ottla_under_replicated_partitions'), 2)
 })
 
 test('each limit that the manual lists has a metric of its use and of its size', async () => {
