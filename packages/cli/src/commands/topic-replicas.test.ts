@@ -61,3 +61,11 @@ test('skips a broker without free space, and fails if too few brokers remain', (
   assert.throws(() => planned(brokers, [[1], [1]], { count: 3 }), TooFewBrokersError)
   assert.throws(() => planned(brokers, [[1]], { count: 4 }), /Cannot assign 4 replicas to "t-0": only 3 brokers/)
 })
+
+test('reducing the replication factor removes a replica on a failed disk first', () => {
+  const partitions = [
+    { topic: 't', partition: 0, replicas: [1, 2, 3], leader: 1, bytes: 1, isMoving: false, offline: [2] },
+  ]
+  const brokers = [1, 2, 3].map((id) => broker(id))
+  assert.deepEqual(planReplicaCount({ brokers, partitions }, { topic: 't', count: 2 })[0]!.replicas, [1, 3])
+})

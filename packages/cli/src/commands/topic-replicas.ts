@@ -87,9 +87,12 @@ function weightOf(bytes: number): number {
   return bytes + 1
 }
 
-function chosen({ topic, partition, replicas: existing, bytes }: BalancedPartition, choice: Choice): number[] {
+function chosen(current: BalancedPartition, choice: Choice): number[] {
+  const { topic, partition, replicas: existing, bytes, offline = [] } = current
   const { running, count } = choice
-  const retained = count < existing.length ? take([], existing, choice) : existing
+  // A replica on a stopped broker or a failed disk is removed first, because the reassignment would wait for it.
+  const online = existing.filter((id) => running.has(id) && !offline.includes(id))
+  const retained = count < existing.length ? take(take([], online, choice), existing, choice) : existing
   const others = Array.from(running.values())
     .filter(
       ({ broker, freeBytes }) =>
@@ -107,12 +110,10 @@ function chosen({ topic, partition, replicas: existing, bytes }: BalancedPartiti
  * Adds candidates until there are `count` replicas. Each step picks the first candidate that shares the fewest failure domains with the
  * replicas chosen so far.
  */
-function take(before: readonly number[], candidates: readonly number[], { running, domains, count }: Choice): number[] {
+function take(before: readonly number[], candidates: readonly number[], { domains, count }: Choice): number[] {
   const taken = [...before]
-  const left = new Set(candidates)
-  // A replica on a stopped broker is removed first.
-  const sharedBy = (id: number): number =>
-    running.has(id) ? domains.crowding(taken, { from: id, to: id }) : Number.POSITIVE_INFINITY
+  const left = new Set(candidates).difference(new Set(before))
+  const sharedBy = (id: number): number => domains.crowding(taken, { from: id, to: id })
   while (taken.length < count && left.size > 0) {
     const least = Math.min(...Array.from(left, sharedBy))
     const next = [...left].find((id) => sharedBy(id) === least)!
