@@ -63,6 +63,10 @@ export interface ClusterState {
   readonly partitions: readonly BalancedPartition[]
 }
 
+export function isRunning({ brokers }: Pick<ClusterState, 'brokers'>, id: number): boolean {
+  return brokers.some((broker) => broker.id === id)
+}
+
 export function keyOf({ topic, partition }: { readonly topic: string; readonly partition: number }): string {
   return `${topic}-${partition}`
 }

@@ -1,5 +1,5 @@
 /** The planner of partition reassignments, their executor, and the continuous balancer. */
-export { type BalancedBroker, type BalancedPartition, type ClusterState, keyOf } from './cluster-state.ts'
+export { type BalancedBroker, type BalancedPartition, type ClusterState, isRunning, keyOf } from './cluster-state.ts'
 export { Balancer, type Step } from './continuous/balancer.ts'
 export { cordonDrained } from './continuous/cordon.ts'
 export { type BalancerSettings, type BalancerStatus, describeBalancer, type ReasonedMove } from './continuous/status.ts'

@@ -10,6 +10,7 @@ import {
 } from '@ottla/client/admin'
 import { keyOf } from './cluster-state.ts'
 import type { Move } from './plan.ts'
+import { sizesOn } from './snapshot.ts'
 import type { Copy } from './throttle.ts'
 
 export interface RunningMove extends Copy {
@@ -58,8 +59,7 @@ export async function replicaSizes(
   const sizes = new Map<number, ReadonlyMap<string, number>>()
   const ask = async (nodeId: number): Promise<void> => {
     const directories = await describeLogDirs(client, { ...options, nodeIds: [nodeId], topics }).catch(() => [])
-    const replicas = directories.flatMap((directory) => directory.replicas).filter(({ isFuture }) => !isFuture)
-    if (directories.length > 0) sizes.set(nodeId, new Map(replicas.map((one) => [keyOf(one), one.sizeBytes])))
+    if (directories.length > 0) sizes.set(nodeId, sizesOn(directories, nodeId))
   }
   await Promise.all(nodeIds.map(ask))
   return (partition, broker) => (sizes.has(broker) ? (sizes.get(broker)!.get(keyOf(partition)) ?? 0) : null)

@@ -5,7 +5,7 @@
  */
 import { namesAcrossRacks } from '@ottla/base'
 import type { RunningReassignment } from '@ottla/client/admin'
-import { type BalancedPartition, type ClusterState, keyOf } from './cluster-state.ts'
+import { type BalancedPartition, type ClusterState, isRunning, keyOf } from './cluster-state.ts'
 
 const LOSSES = ['broker', 'host', 'rack'] as const
 /** Sharing a host with one replica is worse than sharing a rack with any number of them. */
@@ -114,8 +114,8 @@ export function harmless<Step extends Request>(cluster: Assignments, requests: r
 }
 
 /** Takes a broker that has a replica of the partition. The ISR may still list a broker that has stopped. */
-export function isInSync({ brokers }: ClusterState, { lagging = [] }: BalancedPartition, id: number): boolean {
-  return !lagging.includes(id) && brokers.some((broker) => broker.id === id)
+export function isInSync(state: ClusterState, { lagging = [] }: BalancedPartition, id: number): boolean {
+  return !lagging.includes(id) && isRunning(state, id)
 }
 
 function representativesOf(names: ReadonlyMap<number, string | undefined>): Map<number, number> {

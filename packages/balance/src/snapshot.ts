@@ -11,7 +11,7 @@ import {
   type RunningReassignment,
 } from '@ottla/client/admin'
 import { brokerHosts } from '@ottla/insight/cluster'
-import { type BalancedBroker, type BalancedPartition, type ClusterState, keyOf } from './cluster-state.ts'
+import { type BalancedBroker, type BalancedPartition, type ClusterState, isRunning, keyOf } from './cluster-state.ts'
 
 export interface Snapshot {
   readonly state: ClusterState
@@ -86,7 +86,7 @@ export async function readAssignments(
   const partitions = topics.flatMap(({ name: topic, isInternal, partitions: rows }) =>
     rows.map(({ partition, replicas, leader, isr, offlineReplicas }): BalancedPartition => {
       const move = moving.get(keyOf({ topic, partition }))
-      const offline = offlineReplicas.filter((id) => brokers.some((broker) => broker.id === id))
+      const offline = offlineReplicas.filter((id) => isRunning({ brokers }, id))
       return {
         topic,
         partition,
@@ -105,7 +105,7 @@ export async function readAssignments(
 
 /** Whether the broker is registered, or has replicas. */
 export function hasBroker({ brokers, hosts, partitions }: ClusterState, id: number): boolean {
-  const isRegistered = hosts?.has(id) ?? brokers.some((broker) => broker.id === id)
+  const isRegistered = hosts?.has(id) ?? isRunning({ brokers }, id)
   return isRegistered || partitions.some(({ replicas }) => replicas.includes(id))
 }
 
@@ -162,6 +162,11 @@ export async function presentBrokers(
 ): Promise<Set<number>> {
   const { brokers } = await describeCluster(client, options)
   return new Set(brokers.map(({ nodeId }) => nodeId))
+}
+
+/** Returns the size of each replica on the broker, by the key of its partition. */
+export function sizesOn(directories: readonly LogDirectory[], id: number): Map<string, number> {
+  return sizesOf(directories.filter(({ nodeId }) => nodeId === id))
 }
 
 /** Returns the size of the largest replica of each partition, because the other replicas may still be catching up. */

@@ -107,3 +107,12 @@ for (const [rule, before, found, remaining] of [
     assert.deepEqual(await read(), remaining)
   })
 }
+
+test('a throttle that the operator has set for single replicas is no leftover', async (t) => {
+  const byHand = { leaderRate: '9', leaders: '0:1' }
+  await write(byHand)
+  await new Throttle(client).removeLeftovers(['t'], [1])
+  const remaining = await read()
+  t.todo('The end of a move can remove a throttle that was set by hand')
+  assert.deepEqual(remaining, byHand)
+})

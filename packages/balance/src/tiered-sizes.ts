@@ -5,7 +5,7 @@
 import { type Client, listOffsets, type OffsetSpec } from '@ottla/client'
 import { describeConfigs, describeRemoteLogs } from '@ottla/client/admin'
 import { type BalancedPartition, keyOf } from './cluster-state.ts'
-import type { Snapshot } from './snapshot.ts'
+import { type Snapshot, sizesOn } from './snapshot.ts'
 
 /** How long an estimate is used while the replicas of its partition stay the same. */
 const ESTIMATE_AGE_MS_MAX = 60_000
@@ -39,11 +39,7 @@ export class TieredSizes {
   /** Raises the sizes of these partitions, and takes the difference from their brokers' free space. Rejects only if the signal aborts. */
   async weigh(snapshot: Snapshot, { signal }: { readonly signal: AbortSignal }): Promise<Snapshot> {
     const { state, directories } = snapshot
-    const sizesOn = (id: number): Map<string, number> => {
-      const replicas = directories.filter(({ nodeId }) => nodeId === id).flatMap((one) => one.replicas)
-      return new Map(replicas.filter(({ isFuture }) => !isFuture).map((one) => [keyOf(one), one.sizeBytes]))
-    }
-    await this.#refresh(state.partitions, { sizesOn, signal })
+    await this.#refresh(snapshot, signal)
     const estimateOf = (one: BalancedPartition): number => this.#estimates.get(keyOf(one))?.bytes ?? 0
     const partitions = state.partitions.map((one) =>
       estimateOf(one) > one.bytes ? { ...one, bytes: estimateOf(one) } : one,
@@ -53,17 +49,14 @@ export class TieredSizes {
     const brokers = state.brokers.map((broker) => {
       const held = growing.filter(({ replicas }) => replicas.includes(broker.id))
       if (held.length === 0 || broker.freeBytes === undefined || broker.freeBytes < 0) return broker
-      const sizes = sizesOn(broker.id)
+      const sizes = sizesOn(directories, broker.id)
       const growthBytes = held.reduce((sum, one) => sum + one.bytes - (sizes.get(keyOf(one)) ?? 0), 0)
       return { ...broker, freeBytes: Math.max(0, broker.freeBytes - growthBytes) }
     })
     return { ...snapshot, state: { ...state, brokers, partitions } }
   }
 
-  async #refresh(
-    partitions: readonly BalancedPartition[],
-    { sizesOn, signal }: { readonly sizesOn: (id: number) => Map<string, number>; readonly signal: AbortSignal },
-  ): Promise<void> {
+  async #refresh({ state: { partitions }, directories }: Snapshot, signal: AbortSignal): Promise<void> {
     const atMs = this.#client.ports.clock.monotonicMs()
     const before = this.#estimates
     const estimates = new Map<string, Estimate>()
@@ -74,7 +67,11 @@ export class TieredSizes {
       else if (one.leader >= 0) outdated.push(one)
     }
     const ask = async ([leader, led]: [number, BalancedPartition[]]): Promise<void> => {
-      const asking = { leader, localBytes: sizesOn(leader), options: { signal, timeoutMs: RESPONSE_MS_MAX } }
+      const asking = {
+        leader,
+        localBytes: sizesOn(directories, leader),
+        options: { signal, timeoutMs: RESPONSE_MS_MAX },
+      }
       const found = await this.#estimate(led, asking).catch(() => null)
       for (const one of led) {
         const key = keyOf(one)

@@ -27,7 +27,10 @@ const moveOf = (partition: number, to = [2]) => ({
   reason: '',
 })
 
-/** Takes one step with this decision. The broker rejects whatever concerns the partition REJECTED, and already moves partition 9. */
+/**
+ * Takes one step with this decision. The broker rejects whatever concerns the partition REJECTED. Partition 9, and those that are to be
+ * cancelled, are moving to broker 1.
+ */
 async function stepWith(decision: Partial<Decision>, settings = SETTINGS) {
   const { time, broker, open } = await fakeCluster()
   const requests: string[] = []
@@ -37,7 +40,9 @@ async function stepWith(decision: Partial<Decision>, settings = SETTINGS) {
   })
   broker.on(DescribeLogDirs, () => ({ errorCode: 0, results: [] }))
   broker.on(ListPartitionReassignments, () => {
-    const partitions = [{ partitionIndex: 9, replicas: [1], addingReplicas: [], removingReplicas: [] }]
+    const partitions = [moveOf(9), ...(decision.cancel ?? [])].map(({ partition: partitionIndex }) => {
+      return { partitionIndex, replicas: [1], addingReplicas: [], removingReplicas: [] }
+    })
     return { errorCode: 0, errorMessage: null, topics: [{ name: 't', partitions }] }
   })
   broker.on(AlterPartitionReassignments, ({ topics, allowReplicationFactorChange }) => {
@@ -86,13 +91,15 @@ async function stepWith(decision: Partial<Decision>, settings = SETTINGS) {
 for (const [decision, requests, started, state] of [
   [{}, '', [], 'idle'],
   [
-    { start: [moveOf(0), moveOf(9)], cancel: [moveOf(1)], elect: [moveOf(2)] },
-    'start 0, put back 9, cancel 1, elect 2',
+    { start: [moveOf(0), moveOf(9)], cancel: [moveOf(1, [1])], elect: [moveOf(2)] },
+    'start 0, cancel 1, put back 9, elect 2',
     [0],
     'idle',
   ],
   [{ start: [moveOf(REJECTED), moveOf(0)], elect: [moveOf(2)] }, 'start 7, start 0, skip t-7, elect 2', [0], 'idle'],
-  [{ cancel: [moveOf(REJECTED)] }, 'cancel 7, skip t-7', [], 'idle'],
+  [{ cancel: [moveOf(REJECTED, [1])] }, 'cancel 7, skip t-7', [], 'idle'],
+  // An operator has replaced the move of partition 0 since the decision.
+  [{ cancel: [moveOf(0, [2]), moveOf(1, [1])] }, 'cancel 1', [], 'idle'],
   [{ start: [{ ...moveOf(9), replaces: [1] }] }, 'start 9', [9], 'idle'],
   [
     { start: [{ ...moveOf(9), replaces: [3] }, { ...moveOf(0), replaces: [3] }, moveOf(1)] },

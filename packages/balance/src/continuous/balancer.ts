@@ -15,7 +15,7 @@ import type { Copy } from '../throttle.ts'
 import { TieredSizes } from '../tiered-sizes.ts'
 import { TrafficMeter } from '../traffic.ts'
 import { catchUpRate, MarkedThrottle } from './marked-throttle.ts'
-import { type Observation, Policy } from './policy.ts'
+import { type Decision, type Observation, Policy } from './policy.ts'
 import { type BalancerSettings, type BalancerStatus, idleStatus, type ReasonedMove } from './status.ts'
 
 /** The pause between steps while moves are pending, and otherwise. */
@@ -26,7 +26,7 @@ const PAUSE_PER_READ = 4
 const PAUSE_MS_MAX = 30_000
 /** How long a step waits for one broker. A longer wait for a broker that has died would leave the previous status in place. */
 const RESPONSE_MS_MAX = 10_000
-/** Nothing is started on older observations, as after a suspension of the process. */
+/** Nothing is started or cancelled on older observations, as after a suspension of the process. */
 const OBSERVATION_AGE_MS_MAX = 60_000
 /** Failing steps are an outage at first, and need an operator after this time. */
 const FAILING_MS_MAX = 60_000
@@ -42,6 +42,7 @@ export interface Step {
   readonly pauseMs: number
 }
 
+type Requests = Pick<Decision, 'start' | 'cancel'>
 type Outcome = Pick<ReasonedMove, 'topic' | 'partition'> & { readonly error: Error | null }
 
 export class Balancer {
@@ -87,7 +88,7 @@ export class Balancer {
     const beginMs = this.#clock.monotonicMs()
     const observation = await this.#observe(signal)
     const decision = this.#policy.decide(observation, settings)
-    const { status, cancel, elect } = decision
+    const { status, elect } = decision
     const copies = status.running.map(withAdded).filter(({ adding }) => adding.length > 0)
     const bytesInOf = (copy: Copy): number => this.#policy.bytesInOf(keyOf(copy))
     const rateOf = (id: number): number => settings.bytesPerSecond + catchUpRate(id, { copies, bytesInOf })
@@ -108,11 +109,12 @@ export class Balancer {
         withAdded(move).adding.length > 0 ? (unchanged.get(move.topic) ?? null) : null
       const throttled = decision.start.filter((move) => errorOf(move) === null)
       for (const move of decision.start) if (!throttled.includes(move)) note({ ...move, error: errorOf(move) })
-      for (const outcome of await this.#start(throttled, { signal, started, beginMs })) note(outcome)
+      const { start, cancel } = await this.#confirmed({ ...decision, start: throttled }, { signal, beginMs })
+      for (const outcome of await this.#start(start, { signal, started })) note(outcome)
+      if (cancel.length > 0) for (const outcome of await cancelMoves(client, cancel, { signal })) note(outcome)
     } finally {
       this.#policy.putBack(decision.start.filter((move) => !started.includes(move) && !rejected.has(keyOf(move))))
     }
-    if (cancel.length > 0) for (const outcome of await cancelMoves(client, cancel, { signal })) note(outcome)
     if (elect.length > 0) errors.push(...(await electPreferredLeaders(client, { signal, partitions: elect })))
     if (errors.length > 0) throw errors[0]
     const [leftover] = [...unchanged].filter(([topic]) => !decision.start.some((move) => move.topic === topic))
@@ -148,19 +150,29 @@ export class Balancer {
     return { nowMs, snapshot, traffic, isOwn: (move) => this.#throttle.owns(move) }
   }
 
-  /** Adds the moves that have started to `started`. */
-  async #start(
-    start: readonly ReasonedMove[],
-    { signal, started, beginMs }: { signal: AbortSignal; started: ReasonedMove[]; beginMs: number },
-  ): Promise<Outcome[]> {
-    if (start.length === 0) return []
-    const client = this.#client
-    // Kafka's protocol has no conditional reassignment, so look once more for one that an operator has just started.
-    const running = (await listPartitionReassignments(client, { signal })).map(runningMoveOf)
-    const targets = new Map(running.map((move) => [keyOf(move), move.to.join()]))
-    const moves = start.filter((move) => targets.get(keyOf(move)) === move.replaces?.join())
+  /** Kafka's protocol has no conditional reassignment, so this leaves out the partitions that an operator has just reassigned. */
+  async #confirmed(
+    { start, cancel }: Requests,
+    { signal, beginMs }: { signal: AbortSignal; beginMs: number },
+  ): Promise<Requests> {
+    if (start.length + cancel.length === 0) return { start, cancel }
+    const running = (await listPartitionReassignments(this.#client, { signal })).map(runningMoveOf)
     if (this.#clock.monotonicMs() - beginMs > OBSERVATION_AGE_MS_MAX)
       throw new Error('Reading the cluster took too long to act on the result')
+    const targets = new Map(running.map((move) => [keyOf(move), move.to.join()]))
+    return {
+      start: start.filter((move) => targets.get(keyOf(move)) === move.replaces?.join()),
+      cancel: cancel.filter((move) => targets.get(keyOf(move)) === move.to.join()),
+    }
+  }
+
+  /** Adds the moves that have started to `started`. */
+  async #start(
+    moves: readonly ReasonedMove[],
+    { signal, started }: { signal: AbortSignal; started: ReasonedMove[] },
+  ): Promise<Outcome[]> {
+    if (moves.length === 0) return []
+    const client = this.#client
     const wanted = moves.map(({ topic, partition, to: replicas }) => ({ topic, partition, replicas }))
     const outcomes = await alterPartitionReassignments(client, wanted, { signal, allowReplicationFactorChange: false })
     const accepted = new Set(outcomes.filter(({ error }) => error === null).map(keyOf))

@@ -1,5 +1,5 @@
 /** Plans the replacement of lost replicas, also for the balancer's moves that wait for one. Pure functions. */
-import { type BalancedPartition, type ClusterState, keyOf } from '../cluster-state.ts'
+import { type BalancedPartition, type ClusterState, isRunning, keyOf } from '../cluster-state.ts'
 import { type RunningMove, withAdded } from '../moves.ts'
 import { Placement } from '../placement.ts'
 import { brokersText } from '../plan.ts'
@@ -90,14 +90,15 @@ function failureText(state: ClusterState, ids: readonly number[]): string {
 }
 
 function whyNotHealed(state: ClusterState, partition: BalancedPartition, isLost: IsLost): string {
-  const { leader, isMoving, replicas } = partition
+  const { leader, isMoving, replicas, bytes } = partition
   if (leader < 0) return 'has no leader to replicate from: start one of its brokers'
   if (isMoving) return 'is excluded from balancing, or is being reassigned and needs another broker'
   if (replicas.some((id) => !isRunning(state, id) && !isLost(partition, id)))
     return 'has another replica on a broker that is not running'
-  return 'fits on no other broker: add a broker, free up disk space, or lower its replication factor'
-}
-
-function isRunning({ brokers }: ClusterState, id: number): boolean {
-  return brokers.some((broker) => broker.id === id)
+  const advice = 'fits on no other broker: add a broker, free up disk space, or lower its replication factor'
+  const limited = state.brokers.find(
+    ({ id, replicaBytesMax = Number.POSITIVE_INFINITY }) => !replicas.includes(id) && replicaBytesMax <= bytes,
+  )
+  if (limited === undefined) return advice
+  return `${advice}. It must fit into each log directory of broker ${limited.id}, so cordon one that is small or full`
 }

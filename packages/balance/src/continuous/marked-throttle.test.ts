@@ -175,3 +175,25 @@ test('a step ends only after its changes, and sends none for a list that stays a
   await readInto(throttle, { isRunning: false })
   assert.equal(throttle.isSet, false)
 })
+
+test('an entry that the operator adds during the move of its partition stays', async (t) => {
+  await write({ ...OWN, followers: `${OWN.followers},0:7` })
+  const throttle = new MarkedThrottle(client)
+  for (const copies of [[COPY], [], []]) {
+    await readInto(throttle, { isRunning: copies.length > 0 })
+    await throttle.apply({ copies, rateOf: () => 5000 })
+  }
+  const remaining = await read()
+  t.todo('The end of a move can remove a throttle that was set by hand')
+  assert.deepEqual(remaining, { followers: '0:7' })
+})
+
+test('a later run owns a move that cannot be marked', async (t) => {
+  await write({ leaders: '*', followers: '*' })
+  const [earlier, later] = [new MarkedThrottle(client), new MarkedThrottle(client)]
+  await readInto(earlier, { isRunning: false })
+  await earlier.apply({ copies: [COPY], rateOf: () => 5000 })
+  await readInto(later, { isRunning: true })
+  t.todo('A restarted balancer does not recognize its moves of a topic that throttles all replicas')
+  assert.equal(later.owns(COPY), true)
+})

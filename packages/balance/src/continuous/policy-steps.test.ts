@@ -444,6 +444,14 @@ test('a rejection is forgotten when its move is no longer needed', () => {
   assert.deepEqual([at(22_000, even).status.state, at(52_000, even).status.state], ['blocked', 'idle'])
 })
 
+test('a rejection ends with its topic, and hides no other that is still repeated', () => {
+  const at = policyOf({ brokers: '1234', rows: ['19', '29', '39'] })
+  at(0)
+  at(MINUTE_MS)
+  for (const key of ['t-2', 't-1', 't-0', 't-1']) at.policy.noteOutcome(key, 'Invalid')
+  assert.match(at(61_000, { rows: ['19', '29'] }).status.message, /^Moves that were rejected: 2\. t-1 /)
+})
+
 test('a move that has come no closer to its end for two minutes blocks the balancer, and gives up its place', () => {
   const sized = (...sizes: number[]): LogDirectory[] =>
     sizes.map((sizeBytes, index) => {
@@ -484,6 +492,28 @@ test('a move that has filled a disk is reported, and repeated only with twice th
   assert.equal(textOf(at(90_000, withRoom(2.1 * GB)).status.next), '0:2')
 })
 
+for (const [remedy, changes] of [
+  ['its topic is deleted', { rows: [] }],
+  ['the broker is cordoned', { of: { 2: { freeBytes: NO_CAPACITY } } }],
+] as const) {
+  test(`a move that has filled a disk no longer blocks the balancer when ${remedy}`, () => {
+    const { at } = planned({ ...UNEVEN, of: { 2: { freeBytes: 1.5 * GB } } })
+    at(21_000)
+    at(22_000, { rows: ['2', '1'], running: ['0:1>2'], of: { 2: { freeBytes: 0 } } })
+    assert.equal(at(23_000).status.state, 'blocked')
+    assert.notEqual(at(24_000, changes).status.state, 'blocked')
+  })
+}
+
+test('if one small log directory prevents healing, the status says so, and cordoning it helps', () => {
+  const of = { 2: { freeBytes: GB, replicaBytesMax: GB / 2 } }
+  const at = policyOf({ brokers: '123', rows: ['139'], of })
+  at(0)
+  assert.match(at(MINUTE_MS).status.message, /each log directory of broker 2, so cordon one that is small or full$/)
+  const { state, next } = at(90_000, { of: { 2: { freeBytes: 9 * GB } } }).status
+  assert.deepEqual([state, textOf(next)], ['moving', '0:132'])
+})
+
 test('an idle status names the brokers that get nothing', () => {
   const at = policyOf({
     brokers: '123',
@@ -520,4 +550,13 @@ test('nothing is copied while the disks of a third of the brokers have failed', 
   const rows: Row[] = [['12', { lagging: [2], offline: [2] }]]
   const { state, message } = policyOf({ brokers: '1234', rows, directories, settings: { diskFailureMs: 0 } })(0).status
   assert.deepEqual([state, /large outage.*brokers 2, 3/.test(message)], ['blocked', true])
+})
+
+test('an offline replica is never replaced by default, nor for a time in which it was not observed', () => {
+  const cluster = { brokers: '123', rows: [['12', { lagging: [2], offline: [2] }]] } as const
+  const byDefault = policyOf(cluster)
+  for (let minute = 0; minute < 60; minute++) assert.deepEqual(byDefault(minute * MINUTE_MS).status.next, [])
+  const at = policyOf({ ...cluster, settings: { diskFailureMs: MINUTE_MS } })
+  const plans = [0, 3, 4].map((minute) => textOf(at(minute * MINUTE_MS).status.next))
+  assert.deepEqual(plans, ['', '', '0:13'])
 })

@@ -2,10 +2,10 @@
  * Remembers the moves that the cluster has rejected, that make no progress, or that have filled a disk. The balancer goes on with the other
  * partitions, and is blocked while one of these remains.
  */
-import { bytesText } from '@ottla/base'
-import { type BalancedBroker, keyOf } from '../cluster-state.ts'
+import { bytesText, getOrInsert } from '@ottla/base'
+import { type BalancedBroker, type ClusterState, isRunning, keyOf } from '../cluster-state.ts'
 import type { RunningMove } from '../moves.ts'
-import type { Snapshot } from '../snapshot.ts'
+import { NO_CAPACITY, type Snapshot, sizesOn } from '../snapshot.ts'
 
 /** The rejected partitions are planned again this long after the last rejection. One plan in between serves the later aims. */
 const RETRY_MS = 10_000
@@ -39,20 +39,16 @@ export class Setbacks {
   /** `own` are the balancer's moves in progress. */
   observe({ state, directories }: Snapshot, { own, nowMs }: { own: readonly RunningMove[]; nowMs: number }): void {
     this.#nowMs = nowMs
-    const freeBytesOf = (id: number): number => {
-      const broker = state.brokers.find((one) => one.id === id)
-      return broker === undefined ? 0 : (broker.replicaBytesMax ?? broker.freeBytes ?? Number.POSITIVE_INFINITY)
-    }
-    for (const [key, { broker, bytes, atMs }] of this.#overflows)
-      if (nowMs - atMs >= OVERFLOW_MS || freeBytesOf(broker) > OVERFLOW_FACTOR * bytes) this.#overflows.delete(key)
+    if (this.#rejections.size + this.#overflows.size > 0) this.#forgetEnded(state)
     const before = this.#progress
     this.#progress = new Map()
-    const sizes = sizesOf(directories, own)
-    const isRunning = (id: number): boolean => state.brokers.some((broker) => broker.id === id)
+    const sizes = new Map<number, ReadonlyMap<string, number>>()
+    const isUp = (id: number): boolean => isRunning(state, id)
     for (const move of own) {
       // The status already names a broker that is away.
-      if (!move.to.every(isRunning) || !move.from.some(isRunning)) continue
-      const sizeOn = (id: number): number => sizes.get(`${keyOf(move)} ${id}`) ?? 0
+      if (!move.to.every(isUp) || !move.from.some(isUp)) continue
+      const sizeOn = (id: number): number =>
+        getOrInsert(sizes, id, () => sizesOn(directories, id)).get(keyOf(move)) ?? 0
       const copiedBytes = move.to.reduce((sum, id) => sum + sizeOn(id), 0)
       const leftBytes = move.to.length * Math.max(...move.from.map(sizeOn)) - copiedBytes
       const now = { target: move.to.join(), copiedBytes, leftBytes, sinceMs: nowMs }
@@ -61,6 +57,8 @@ export class Setbacks {
   }
 
   noteRejected(key: string, why: string): void {
+    // The status names the last entry, because the cause of an earlier one may have ended.
+    this.#rejections.delete(key)
     this.#rejections.set(key, why)
     this.#rejectedMs = this.#nowMs
   }
@@ -101,7 +99,7 @@ export class Setbacks {
   /** Names a partition of each kind of setback, or returns null if there is none. */
   get obstacle(): string | null {
     const stalled = [...this.#progress.keys()].filter((key) => this.hasStalled(key))
-    const [rejection] = this.#rejections
+    const rejection = [...this.#rejections].at(-1)
     const [overflow] = this.#overflows
     const texts = [
       rejection &&
@@ -114,6 +112,17 @@ export class Setbacks {
     ]
     return texts.filter(Boolean).join('. ') || null
   }
+
+  #forgetEnded({ brokers, partitions }: ClusterState): void {
+    const existing = new Set(partitions.map(keyOf))
+    for (const key of this.#rejections.keys()) if (!existing.has(key)) this.#rejections.delete(key)
+    for (const [key, { broker, bytes, atMs }] of this.#overflows) {
+      const target: Partial<BalancedBroker> = brokers.find(({ id }) => id === broker) ?? { freeBytes: 0 }
+      const { freeBytes = Number.POSITIVE_INFINITY, replicaBytesMax = freeBytes } = target
+      const isResolved = !existing.has(key) || freeBytes === NO_CAPACITY || replicaBytesMax > OVERFLOW_FACTOR * bytes
+      if (isResolved || this.#nowMs - atMs >= OVERFLOW_MS) this.#overflows.delete(key)
+    }
+  }
 }
 
 function advanced(known: Progress | undefined, now: Progress): Progress {
@@ -124,14 +133,4 @@ function advanced(known: Progress | undefined, now: Progress): Progress {
     sinceMs: known.sinceMs,
     leftBytes: now.copiedBytes < known.copiedBytes ? now.leftBytes : known.leftBytes,
   }
-}
-
-/** Returns the size of each replica of the moves, by its partition's key and its broker. */
-function sizesOf(directories: Snapshot['directories'], moves: readonly RunningMove[]): Map<string, number> {
-  const topics = new Set(moves.map(({ topic }) => topic))
-  const sizes = new Map<string, number>()
-  for (const { nodeId, replicas } of directories)
-    for (const one of replicas)
-      if (topics.has(one.topic) && !one.isFuture) sizes.set(`${keyOf(one)} ${nodeId}`, one.sizeBytes)
-  return sizes
 }
