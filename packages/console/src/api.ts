@@ -288,6 +288,8 @@ export interface MovesToStart {
    * topic has too many moves to throttle them at once.
    */
   readonly gradual?: boolean
+  /** The plan's count of weakened partitions. If the moves would now weaken more, the plan is stale. Default: no limit. */
+  readonly weakened?: number
 }
 
 export interface MoveInProgress extends PartitionMove {

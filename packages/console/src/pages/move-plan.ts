@@ -189,7 +189,13 @@ function StartDialog({ plan, drain, onClose, onStale }: StartProps): JSX.Element
   const refusal = useRefusal(...(isThrottled ? [TO_THROTTLE, ...toThrottle] : []))
   const run = async (): Promise<string> => {
     const moves = plan.moves.map(({ topic, partition, from, to }) => ({ topic, partition, from, to }))
-    const body: MovesToStart = { moves, drain: drain.map(Number), gradual, ...(isThrottled && { bytesPerSecond }) }
+    const body: MovesToStart = {
+      moves,
+      drain: drain.map(Number),
+      gradual,
+      weakened: plan.weakened,
+      ...(isThrottled && { bytesPerSecond }),
+    }
     await fetchJson('moves', { method: 'POST', body }).catch((error: unknown) => {
       if (error instanceof HttpError && error.code === 'STALE_PLAN') onStale()
       throw error

@@ -10,6 +10,7 @@ import {
   electPreferredLeaders,
   findThrottle,
   fitsInThrottle,
+  isRunning,
   keyOf,
   type Move,
   missingFor,
@@ -18,6 +19,7 @@ import {
   replicaSizes,
   runningMoveOf,
   Throttle,
+  weakenedBy,
   withAdded,
 } from '@ottla/balance'
 import type { Client } from '@ottla/client'
@@ -95,11 +97,14 @@ export async function startMoves(
     bytesPerSecond,
     drain,
     isGradual,
+    weakenedMax,
   }: {
     readonly moves: readonly PartitionMove[]
     readonly bytesPerSecond: number | null
     readonly drain: readonly number[]
     readonly isGradual: boolean
+    /** The number of weakened partitions of which the user was warned. */
+    readonly weakenedMax: number
   },
 ): Promise<void> {
   const { client, plans, signal } = caller
@@ -107,6 +112,9 @@ export async function startMoves(
   const snapshot = await readCluster(client, { signal })
   if (snapshot.running.length > 0 || plans.waiting.length > 0) throw stale('partitions are being reassigned')
   const sized = sizedMoves(moves, snapshot.state)
+  const weakened = weakenedBy(snapshot, moves)
+  if (weakened.length > weakenedMax)
+    throw stale(`it weakens more partitions than ${weakenedMax}, such as ${keyOf(weakened[0]!)}`)
   await cordonDrained(client, snapshot.state, drain)
   // Moves that have started survive a restart of this console.
   const isAllAtOnce = !isGradual && (bytesPerSecond === null || fitsInThrottle(sized.map(withAdded)))
@@ -150,7 +158,7 @@ function sizedMoves(moves: readonly PartitionMove[], { brokers, partitions }: Cl
     if (current.replicas.join() !== move.from.join()) throw stale(`the replicas of ${name} have changed`)
     if (current.leader < 0) throw stale(`${name} has no leader`)
     const { adding } = withAdded(move)
-    const gone = adding.find((id) => !brokers.some((broker) => broker.id === id))
+    const gone = adding.find((id) => !isRunning({ brokers }, id))
     if (gone !== undefined) throw stale(`broker ${gone} is not running`)
     return { ...move, bytes: current.bytes * adding.length }
   })

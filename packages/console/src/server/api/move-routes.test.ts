@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { StartOptions } from '@ottla/broker'
 import { LocalCluster } from '@ottla/broker/local-cluster'
 import { openClient } from '@ottla/client'
 import {
@@ -59,6 +60,26 @@ test('a plan names the cordoned brokers, and the cancellation of an unfinished c
   assert.deepEqual([weakened, cordoned], [0, []])
   await it.start({ moves, bytesPerSecond: 1 })
   assert.deepEqual(await it.console.get('/moves/cancellation'), { weakened: 0 })
+})
+
+/** Broker 2 is alone in its rack. */
+class TwoRacks extends LocalCluster {
+  protected static override startBroker({ settings, ...options }: StartOptions) {
+    const rack = settings?.['node.id'] === '2' ? 'b' : 'a'
+    return LocalCluster.startBroker({ ...options, settings: { ...settings, 'broker.rack': rack } })
+  }
+}
+
+test('moves start only if they weaken no more partitions than the request accepts', async () => {
+  await using cluster = await TwoRacks.start({ brokers: 3, storage: 'memory', port: 0 })
+  await using client = await openClient({ bootstrap: cluster.bootstrap })
+  await using console = new TestConsole(cluster.bootstrap)
+  await createTopics(client, [{ name: 'orders', assignments: [[1, 2]] }])
+  const { moves, weakened } = await console.get<MovePlan>('/moves/plan?drain=2')
+  const refused = await console.request('/api/v1/moves', { body: { moves, weakened: 0 } })
+  assert.match(refused.text, /weakens more partitions than 0, such as orders-0.*STALE_PLAN/)
+  const accepted = await console.request('/api/v1/moves', { body: { moves, weakened } })
+  assert.deepEqual([weakened, refused.status, accepted.status], [1, 409, 204])
 })
 
 test('a throttled drain shows its progress in any console, and removes its throttle at the end', async () => {

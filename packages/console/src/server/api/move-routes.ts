@@ -2,6 +2,7 @@
 import {
   cordonedBrokers,
   hasBroker,
+  isRunning,
   planBalance,
   readAssignments,
   readCluster,
@@ -68,7 +69,8 @@ export const MOVE_ROUTES: readonly Route[] = [
       const drain = wanted['drain'] === undefined ? [] : brokersIn(wanted, 'drain')
       const { gradual: isGradual = false } = wanted
       if (typeof isGradual !== 'boolean') throw new HttpError(400, '"gradual" must be true or false')
-      await startMoves(context, { moves: movesOf(wanted['moves']), bytesPerSecond, drain, isGradual })
+      const weakenedMax = wholeIn(wanted, 'weakened') ?? Number.POSITIVE_INFINITY
+      await startMoves(context, { moves: movesOf(wanted['moves']), bytesPerSecond, drain, isGradual, weakenedMax })
     },
   },
   {
@@ -94,7 +96,6 @@ async function plan({ client, signal }: ApiContext, drain: readonly number[]): P
   const measured = withTraffic(state, await sampleTraffic(client, stored.state, { signal }))
   try {
     const { moves, before, after, kept, leaderless, sharingHost } = planBalance(measured, { drain })
-    const isRunning = (id: number): boolean => state.brokers.some((broker) => broker.id === id)
     return {
       moves,
       before,
@@ -106,7 +107,7 @@ async function plan({ client, signal }: ApiContext, drain: readonly number[]): P
       cordoned: cordonedBrokers(state).filter((id) => !drain.includes(id)),
       leaderless: leaderless.length,
       running: running.length,
-      offline: after.map(({ broker }) => broker).filter((id) => !drain.includes(id) && !isRunning(id)),
+      offline: after.map(({ broker }) => broker).filter((id) => !drain.includes(id) && !isRunning(state, id)),
       unknownCapacity: state.brokers.filter(({ freeBytes }) => freeBytes === undefined).map(({ id }) => id),
     }
   } catch (error) {
