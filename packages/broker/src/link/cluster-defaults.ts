@@ -4,13 +4,14 @@ import type { Client } from '@ottla/client'
 import { describeConfigs } from '@ottla/client/admin'
 import { canonical, inheritedValue, TOPIC_KEYS } from '@ottla/config'
 import type { MetadataImage } from '@ottla/metadata'
+import { MIRRORED_DEFAULTS } from '../cluster/controller/topic-defaults.ts'
 import type { Finding } from './compared-clusters.ts'
-import { type ClusterDefaults, EFFECTIVE } from './mirror-settings.ts'
+import type { ClusterDefaults } from './mirror-settings.ts'
 import type { Bounds } from './stored-batches.ts'
 
 /** Asks each live broker, because their files may differ, and any of them may come to lead a partition. */
 export async function readClusterDefaults(own: Client, image: MetadataImage, bounds: Bounds): Promise<ClusterDefaults> {
-  const keys = Array.from(EFFECTIVE, (name) => TOPIC_KEYS.get(name)!)
+  const keys = Array.from(MIRRORED_DEFAULTS, (name) => TOPIC_KEYS.get(name)!)
   const names = keys.flatMap(({ brokerSynonyms }) => brokerSynonyms.map(({ name }) => name))
   const defaults = new Map<string, Set<string>>()
   const read = async ({ id }: { readonly id: number }): Promise<void> => {

@@ -22,6 +22,7 @@ import { dynamicConfig, type MetadataImage, type TopicImage } from '@ottla/metad
 import type { RequestOf } from '@ottla/protocol'
 import type { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
 import { EPOCHS_SKIPPED } from '../cluster/controller/failed-log-plans.ts'
+import { MIRRORED_DEFAULTS } from '../cluster/controller/topic-defaults.ts'
 import { aclTargetOf, compareAcls, compareQuotas } from './acl-sync.ts'
 import { pinnedNote, readClusterDefaults } from './cluster-defaults.ts'
 import { COPY_AGAIN, type ComparedLog, compareBatches, compareLogs } from './compare-records.ts'
@@ -29,7 +30,7 @@ import { type ComparedClusters, compareEach, Differences, type Finding, NO_ACTIO
 import { type LinkSettings, linkSettings, linkUser, OwnGroups } from './link-settings.ts'
 import {
   type ClusterDefaults,
-  EFFECTIVE,
+  defaultChanges,
   isSameTopic,
   type MirrorSettings,
   mirrorSettings,
@@ -291,8 +292,13 @@ export class Comparison {
     const { values, inherited } = settings
     this.#uncopied.addTopic(inherited, effective)
     this.#notePinned(settings)
-    for (const { name: setting, value } of settingChanges(mirror.configs, values)) {
+    const changes = settingChanges(mirror.configs, values)
+    for (const { name: setting, value } of changes) {
       const reason = `${setting} is ${value ?? 'not set'} in the source and ${mirror.configs.get(setting) ?? 'not set'} in this cluster`
+      this.#differences.add(name, { status: 'pending', reason, remedy: WAIT })
+    }
+    if (changes.length === 0 && defaultChanges(mirror.defaults, settings.entries).length > 0) {
+      const reason = 'The defaults of the source have changed'
       this.#differences.add(name, { status: 'pending', reason, remedy: WAIT })
     }
     this.#noteAdjustments(mirror.name, settings)
@@ -331,7 +337,7 @@ export class Comparison {
     const { error, entries } = (await describeConfigs(source, [{ type: 'topic', name }], bounds))[0]!
     if (error !== null) throw error
     const copied = mirrorSettings(entries, await this.#ownDefaults())
-    const inherited = entries.filter((entry) => entry.source !== 'topic' && !EFFECTIVE.has(entry.name))
+    const inherited = entries.filter((entry) => entry.source !== 'topic' && !MIRRORED_DEFAULTS.has(entry.name))
     return { ...copied, entries, inherited }
   }
 }

@@ -26,7 +26,14 @@ import { aclTargetOf, copyAcls, copyQuotas } from './acl-sync.ts'
 import { readClusterDefaults } from './cluster-defaults.ts'
 import { LinkFailures } from './link-failures.ts'
 import { type LinkSettings, OwnGroups } from './link-settings.ts'
-import { type ClusterDefaults, isSameTopic, mirrorSettings, newMirror, settingChanges } from './mirror-settings.ts'
+import {
+  type ClusterDefaults,
+  defaultChanges,
+  isSameTopic,
+  mirrorSettings,
+  newMirror,
+  settingChanges,
+} from './mirror-settings.ts'
 import { MirroredOffsets } from './mirrored-offsets.ts'
 
 export interface LinkReconcilerOptions {
@@ -195,8 +202,10 @@ export class LinkReconciler implements AsyncDisposable {
     const { entries } = only(await describeConfigs(source, [resource], { signal }))
     this.#defaults ??= readClusterDefaults(own, image(), { timeoutMs: TIMEOUT_MS, signal })
     const { values, adjustments } = mirrorSettings(entries, await this.#defaults)
+    const ofDefaults = defaultChanges(mirror?.defaults, entries)
     if (mirror === undefined) {
-      only(await createTopics(own, [newMirror(topic, { link, values })], { signal }))
+      const defaults = Object.fromEntries(ofDefaults.map(({ name, value }) => [name, value]))
+      only(await createTopics(own, [newMirror(topic, { link, values: { ...values, ...defaults } })], { signal }))
       const fields = { link, topic: topic.name, adjustments }
       if (adjustments.length > 0)
         logger.info('Created a mirror topic with adjusted settings', { event: 'mirror.settings-adjusted', ...fields })
@@ -206,7 +215,7 @@ export class LinkReconciler implements AsyncDisposable {
     if (topic.partitions.length > mirror.partitions.length) {
       only(await createPartitions(own, [{ name: topic.name, total: topic.partitions.length }], { signal }))
     }
-    const changes = settingChanges(mirror.configs, values)
+    const changes = [...settingChanges(mirror.configs, values), ...ofDefaults]
     if (changes.length > 0) only(await incrementalAlterConfigs(own, [{ resource, changes }], { signal }))
   }
 

@@ -3,25 +3,7 @@ import type { ConfigChange, ConfigEntry, NewTopic, TopicDescription } from '@ott
 import { type ConfigKey, canonical, TOPIC_KEYS, violation } from '@ottla/config'
 import type { TopicImage } from '@ottla/metadata'
 import { ZERO_UUID } from '@ottla/protocol'
-
-/**
- * These settings determine which records a topic retains and accepts, and how consumers receive them. A mirror must not delete records that
- * its source retains, nor reject records that its source accepts. So a value that the source topic inherits from its brokers is pinned on the
- * mirror, but only if this cluster's default differs.
- */
-export const EFFECTIVE: ReadonlySet<string> = new Set([
-  'cleanup.policy',
-  'compression.type',
-  'delete.retention.ms',
-  'max.compaction.lag.ms',
-  'max.message.bytes',
-  'message.timestamp.after.max.ms',
-  'message.timestamp.before.max.ms',
-  'message.timestamp.type',
-  'min.compaction.lag.ms',
-  'retention.bytes',
-  'retention.ms',
-])
+import { DEFAULT_PREFIX, MIRRORED_DEFAULTS } from '../cluster/controller/topic-defaults.ts'
 
 /**
  * The settings that are never copied, because they depend on the cluster's brokers and not on the topic. Deletion protection is also
@@ -51,16 +33,17 @@ export interface MirrorSettings {
   readonly pinned: readonly string[]
 }
 
-/** For each setting of `EFFECTIVE`, the values that the brokers of this cluster give a topic without an override. */
+/** For each setting of `MIRRORED_DEFAULTS`, the values that the brokers of this cluster give a topic without an override. */
 export type ClusterDefaults = ReadonlyMap<string, ReadonlySet<string>>
 
+/** A value that the source topic inherits is pinned, that is, becomes an override of the mirror, only if this cluster's default differs. */
 export function mirrorSettings(entries: readonly ConfigEntry[], defaults: ClusterDefaults): MirrorSettings {
   const pinned: string[] = []
   const missing: string[] = []
   const values: Record<string, string> = {}
   const adjustments: string[] = []
   for (const { name, value, source } of withTimestampLimits(entries)) {
-    if (value === null || (source !== 'topic' && !EFFECTIVE.has(name))) continue
+    if (value === null || (source !== 'topic' && !MIRRORED_DEFAULTS.has(name))) continue
     const key = OF_BROKERS.test(name) ? undefined : TOPIC_KEYS.get(name)
     const valid = key === undefined ? null : nearestValid(key, value)
     if (source !== 'topic' && valid !== null) {
@@ -75,6 +58,14 @@ export function mirrorSettings(entries: readonly ConfigEntry[], defaults: Cluste
       adjustments.push(`${name}=${value} is out of range, so the mirror uses ${valid}`)
   }
   return { values, adjustments, missing, pinned }
+}
+
+/** Returns the changes that make the values that the source topic inherits the mirror's own defaults. */
+export function defaultChanges(own: TopicImage['defaults'], entries: readonly ConfigEntry[]) {
+  const { values, pinned: inherited } = mirrorSettings(entries, new Map())
+  return inherited
+    .filter((name) => own?.get(name) !== values[name])
+    .map((name) => ({ name: DEFAULT_PREFIX + name, operation: 'set', value: values[name]! }) as const)
 }
 
 function withTimestampLimits(entries: readonly ConfigEntry[]): readonly ConfigEntry[] {

@@ -1,5 +1,6 @@
 /** Finds out, before a topic is mirrored, whether its source stores or writes the message formats from before Kafka 0.11. */
 import { type ConfigEntry, hasError } from '@ottla/client/admin'
+import { ProtocolError } from '@ottla/protocol'
 import { type OffsetRange, rangesOf } from './compare-records.ts'
 import { type ComparedClusters, type Finding, REMOVE_OLD_RECORDS } from './compared-clusters.ts'
 import { type BatchPosition, fetchBatches } from './stored-batches.ts'
@@ -48,12 +49,12 @@ export async function findOldFormats(
 
 async function hasOldFormat({ source, bounds }: Source, position: BatchPosition): Promise<boolean> {
   try {
-    await fetchBatches(source, position, bounds)
-    return false
+    if ((await fetchBatches(source, position, bounds)) !== null) return false
   } catch (error) {
     if (hasError(error, 'UNSUPPORTED_FOR_MESSAGE_FORMAT')) return true
     throw error
   }
+  throw new ProtocolError('OFFSET_OUT_OF_RANGE', `${position.topic}-${position.partition} was shortened meanwhile`)
 }
 
 /** Bisects a log that starts in an old format and ends in the current one. */

@@ -168,8 +168,8 @@ export interface TopicImage {
   /** The topic's overrides. See `packages/config/src/topic-config.ts` for the effective values. */
   readonly configs: ReadonlyMap<string, string>
   /**
-   * The safeguards that the cluster has chosen for this topic. They are kept apart from the overrides, because tools such as Terraform
-   * remove every override that their user did not write, and MirrorMaker copies it.
+   * The safeguards that the cluster has chosen for this topic, and what a mirror inherits from its source. They are kept apart from the
+   * overrides, because tools such as Terraform remove every override that their user did not write, and MirrorMaker copies it.
    */
   readonly defaults?: ReadonlyMap<string, string> | undefined
   /** The partitions in index order, without gaps: `partitions[i].index === i`. */

@@ -45,7 +45,7 @@ import { checkProtectedRetention } from './deletion-protection.ts'
 import { checkInternalPolicy } from './internal-topics.ts'
 import { attempt, type Plan } from './plan.ts'
 import { checkSettingLevels } from './setting-levels.ts'
-import { alteredDefaults, setsDefault } from './topic-defaults.ts'
+import { alteredDefaults, namesDefault, requestedDefaults, withPinnedDefaults } from './topic-defaults.ts'
 import { checkTopicConfigs } from './topic-plans.ts'
 
 type Values = ReadonlyMap<string, string>
@@ -92,13 +92,15 @@ function alterTopic(
   const own: Values = topic?.configs ?? new Map()
   const effective = new TopicConfig(config, own, topic?.defaults)
   const keyOf = (name: string) => TOPIC_KEYS.get(name)
-  const ofOverrides = { ...command, changes: command.changes.filter((change) => !setsDefault(change)) }
+  const requested = requestedDefaults(command.changes, { isMirror: own.has('mirror.link') })
+  const ofOverrides = { ...command, changes: command.changes.filter(({ key }) => !namesDefault(key, requested)) }
   const configs = changed(ofOverrides, own, { keyOf, current: (key) => effective.text(key.name) ?? '' })
   checkTopicConfigs(configs, config)
   if (topic === undefined) {
     throw new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION', `The topic '${command.name}' does not exist.`)
   }
-  const defaults = alteredDefaults(topic, { image, config, changes: command.changes, configs })
+  const alteration = { image, config, changes: command.changes, requested, configs }
+  const defaults = alteredDefaults(topic, alteration)
   if (sameValues(configs, own) && sameValues(defaults ?? new Map(), topic.defaults ?? new Map())) return []
   checkAuditSettings(image, topic, configs)
   checkProtectedRetention(topic, configs)
@@ -111,7 +113,7 @@ function alterTopic(
   const isEnabling = isTieringWanted(configs) && !isTieringWanted(own) && hasHistory(image.features)
   const value = encodeTopic({
     name,
-    configs,
+    configs: withPinnedDefaults(topic, alteration),
     defaults,
     partitionCount: partitions.length,
     createdRevision: createdRevisionOf(topic),

@@ -2,7 +2,7 @@
  * Pure functions that decide a topic's own defaults (`TopicImage.defaults`). Invariant: a topic's overrides contain only what a client has
  * written, and a request that omits a setting never removes a safeguard that the cluster has chosen.
  */
-import type { BrokerConfig } from '@ottla/config'
+import { type BrokerConfig, canonical, TOPIC_KEYS, TopicConfig, violation } from '@ottla/config'
 import type { MetadataImage, TopicImage } from '@ottla/metadata'
 import type { ConfigChange } from '../commands/controller-client.ts'
 import { defaultReplicas, replicationDefaults } from './default-replicas.ts'
@@ -10,18 +10,53 @@ import { defaultReplicas, replicationDefaults } from './default-replicas.ts'
 type Values = ReadonlyMap<string, string>
 
 const MIN_IN_SYNC = 'min.insync.replicas'
-const PREFIX = 'default.'
-/** The changes with which the registry and a link protect `_schemas`. No other value can become a default. */
+/** A request sets a default of the topic by putting this before the setting's name. */
+export const DEFAULT_PREFIX = 'default.'
+/** The defaults with which the registry and a link protect `_schemas`. */
 const SAFEGUARDS: Values = new Map([
-  [`${PREFIX}deletion.protection`, 'true'],
-  [`${PREFIX}write.caching`, 'false'],
+  ['deletion.protection', 'true'],
+  ['write.caching', 'false'],
 ])
 
-export const SAFEGUARD_CHANGES = Array.from(SAFEGUARDS, ([name, value]) => ({ name, operation: 'set', value }) as const)
+export const SAFEGUARD_CHANGES = Array.from(
+  SAFEGUARDS,
+  ([name, value]) => ({ name: DEFAULT_PREFIX + name, operation: 'set', value }) as const,
+)
 
-/** Whether the change sets a default of the topic, instead of an override. */
-export function setsDefault({ key, operation, value }: ConfigChange): boolean {
-  return operation === 'set' && SAFEGUARDS.get(key) === value
+/**
+ * These settings determine which records a topic retains and accepts, and how consumers receive them. A mirror must not delete records that
+ * its source retains, nor reject records that its source accepts. So until its promotion, it has its source's defaults for them, whatever
+ * happens to the defaults of this cluster.
+ */
+export const MIRRORED_DEFAULTS: ReadonlySet<string> = new Set([
+  'cleanup.policy',
+  'compression.type',
+  'delete.retention.ms',
+  'max.compaction.lag.ms',
+  'max.message.bytes',
+  'message.timestamp.after.max.ms',
+  'message.timestamp.before.max.ms',
+  'message.timestamp.type',
+  'min.compaction.lag.ms',
+  'retention.bytes',
+  'retention.ms',
+])
+
+/** Returns the defaults that the changes set, by the names of their settings. Any other name with the prefix is an unknown setting. */
+export function requestedDefaults(changes: readonly ConfigChange[], { isMirror }: { isMirror: boolean }): Values {
+  const defaults = new Map<string, string>()
+  for (const { key, operation, value } of changes) {
+    if (operation !== 'set' || value === null || !key.startsWith(DEFAULT_PREFIX)) continue
+    const name = key.slice(DEFAULT_PREFIX.length)
+    const isMirrored = isMirror && MIRRORED_DEFAULTS.has(name) && violation(TOPIC_KEYS.get(name)!, value) === null
+    if (isMirrored || SAFEGUARDS.get(name) === value) defaults.set(name, value.trim())
+  }
+  return defaults
+}
+
+/** Whether the name in a request is that of one of the requested defaults, instead of an override. */
+export function namesDefault(name: string, requested: Values): boolean {
+  return name.startsWith(DEFAULT_PREFIX) && requested.has(name.slice(DEFAULT_PREFIX.length))
 }
 
 /**
@@ -36,18 +71,31 @@ interface Alteration {
   readonly image: MetadataImage
   readonly config: BrokerConfig
   readonly changes: readonly ConfigChange[]
+  readonly requested: Values
   /** The topic's overrides after the changes. */
   readonly configs: Values
 }
 
 /** Returns the topic's defaults after a change of its settings. Deleting a safeguard by its name also removes its default. */
 export function alteredDefaults(topic: TopicImage, alteration: Alteration): Values | undefined {
-  const defaults = new Map(topic.defaults ?? earlierDefaults(topic, alteration))
-  for (const change of alteration.changes) {
-    if (setsDefault(change)) defaults.set(change.key.slice(PREFIX.length), change.value!)
-    else if (change.operation === 'delete' && SAFEGUARDS.has(PREFIX + change.key)) defaults.delete(change.key)
-  }
-  return storedDefaults(alteration.configs, defaults)
+  const { changes, requested, configs } = alteration
+  const defaults = new Map([...(topic.defaults ?? earlierDefaults(topic, alteration)), ...requested])
+  for (const { key, operation } of changes) if (operation === 'delete' && SAFEGUARDS.has(key)) defaults.delete(key)
+  if (!configs.has('mirror.link')) for (const name of MIRRORED_DEFAULTS) defaults.delete(name)
+  return storedDefaults(configs, defaults)
+}
+
+/**
+ * Returns the overrides to store. A promotion ends the defaults that a mirror has from its source, so it pins those that differ from this
+ * cluster's. The link has normally done that already, but cannot while the source is unavailable.
+ */
+export function withPinnedDefaults({ defaults = new Map() }: TopicImage, { config, configs }: Alteration): Values {
+  if (configs.has('mirror.link')) return configs
+  const plain = new TopicConfig(config, new Map())
+  const differing = [...defaults].filter(
+    ([name, value]) => MIRRORED_DEFAULTS.has(name) && value !== canonical(TOPIC_KEYS.get(name)!, plain.text(name)!),
+  )
+  return new Map([...differing, ...configs])
 }
 
 /** If an earlier release may have added the topic's `min.insync.replicas`, that value remains as the default below the override. */

@@ -48,7 +48,7 @@ import { electionRules } from './partition-writes.ts'
 import { type PlacementRequest, placeableBrokers, placeReplicas } from './placement.ts'
 import { attempt, type Plan, SET_BYTES_MAX, SET_OPERATIONS_MAX, splitChangeSet } from './plan.ts'
 import { checkSettingLevels } from './setting-levels.ts'
-import { storedDefaults } from './topic-defaults.ts'
+import { namesDefault, requestedDefaults, storedDefaults } from './topic-defaults.ts'
 import { removalOf } from './topic-deletion-plans.ts'
 
 /** The maximum number of partitions that one request may create, as in Kafka. */
@@ -112,7 +112,11 @@ function planCreateTopic(
 ): Plan<CreatedTopic> {
   checkNewName(image, given.name, context)
   const command = withAuditRules(image, given)
-  const settings = command.configs.filter(({ name }) => name !== ATTACHMENT)
+  const requested = requestedDefaults(
+    command.configs.map(({ name, value }) => ({ key: name, operation: 'set', value })),
+    { isMirror: command.configs.some(({ name }) => name === 'mirror.link') },
+  )
+  const settings = command.configs.filter(({ name }) => name !== ATTACHMENT && !namesDefault(name, requested))
   const configs = newConfigs({ ...command, configs: settings }, context.config)
   const attachment = attachmentOf(image, command, configs)
   checkLinkExists(image, configs)
@@ -121,10 +125,8 @@ function planCreateTopic(
   const assignments = isManual ? manual(image, command) : automatic(image, command, context)
   const replicationFactor = assignments[0]!.length
   const isChosen = isManual || command.replicationFactor !== -1
-  const defaults = storedDefaults(
-    configs,
-    isChosen ? new Map() : replicationDefaults(context.config, replicationFactor),
-  )
+  const ofReplicas = isChosen ? [] : replicationDefaults(context.config, replicationFactor)
+  const defaults = storedDefaults(configs, new Map([...ofReplicas, ...requested]))
   const { topicId: id, leaderEpoch } = attachment ?? { topicId: context.newTopicId(), leaderEpoch: 0 }
   const rules = electionRules(image, context.config)({ id, configs, defaults })
   const partitions = assignments.map((replicas, index) => ({
