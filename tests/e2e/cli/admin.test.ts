@@ -44,6 +44,12 @@ test('unsetting a misspelled setting of a topic prints a hint', async () => {
   assert.match(output, /^Altered .*\nThe topic lists no setting retension\.ms\. Check its spelling\n$/)
 })
 
+test('unsetting a setting whose default deletes records prints a warning', async () => {
+  await createTopics(client, [{ name: 'kept', assignments: [[1]], configs: { 'cleanup.policy': 'compact' } }])
+  const output = await ottla(['topic', 'alter', 'kept', '--unset', 'cleanup.policy'])
+  assert.match(output, /Warning: cleanup\.policy .* from compact to the default, .* --set cleanup\.policy=compact\n/)
+})
+
 test('per-broker and cluster-wide configs can be described, altered and reset', async () => {
   await ottla(['broker', 'alter', '--set', 'log.retention.ms=1000'])
   assert.match(await ottla(['broker', 'describe']), /log\.retention\.ms +1000 +dynamic-default-broker/)

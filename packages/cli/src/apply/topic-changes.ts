@@ -16,9 +16,9 @@ import { replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
 import { CLUSTER_SPECIFIC_SETTINGS } from '../commands/topic-like.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { countOf } from '../output.ts'
+import { settingWarnings } from '../setting-warnings.ts'
 import type { Change, Planning } from './change.ts'
 import type { DeclaredTopic } from './declaration.ts'
-import { settingWarnings } from './setting-warnings.ts'
 
 export async function topicChanges(declared: readonly DeclaredTopic[], planning: Planning): Promise<Change[]> {
   const { client, signal, prune } = planning
@@ -128,7 +128,9 @@ async function settingChanges(
   const detail = changes
     .map(({ name: key, value }) => `${key}: ${overrides.get(key) ?? '(default)'} -> ${value ?? '(default)'}`)
     .join(', ')
-  const warnings = await settingWarnings({ topic: name, entries, changes }, planning)
+  const remedyOf = (key: string, value: string) =>
+    `To keep it, add "${key}: ${value}" to the topic's settings in the file.`
+  const warnings = await settingWarnings({ topic: name, entries, changes, remedyOf }, planning)
   return [{ action: 'alter', kind: 'topic', name, detail, warnings, execute: () => alter(false) }]
 }
 

@@ -2,6 +2,7 @@
 
 import type { Client } from '@ottla/client'
 import {
+  type ConfigChange,
   type CreatedTopic,
   createPartitions,
   createTopics,
@@ -21,6 +22,7 @@ import { CommandError, throwFirst } from '../exit-codes.ts'
 import { bytesText, countOf, fields, json, NOTHING_DELETED, table } from '../output.ts'
 import { offsetsWherePossible } from '../reading/partition-offsets.ts'
 import { retryChange } from '../retry-change.ts'
+import { settingWarnings } from '../setting-warnings.ts'
 import type { ReassignOptions as ReplicaOptions } from './reassign.ts'
 
 const TIERED_TITLES = ['ON DISK FROM', 'COPIED TO', 'ON DISK', 'IN STORE', 'TO COPY']
@@ -223,9 +225,25 @@ export async function alter(
   const changes = changesOf(options)
   await using client = await context.openClient(options.bootstrap)
   const alteration = { resource: { type: 'topic', name }, changes } as const
+  await warnOfRemovals(context, client, { topic: name, changes })
   await alterConfigs(context, client, alteration)
   await print(context, `Altered topic ${name}: ${changes.map((change) => change.name).join(', ')}\n`)
   await printWithoutEffect(context, client, alteration)
+}
+
+/** Warns only of `--unset`, because with `--set`, the user knows the new value. */
+async function warnOfRemovals(
+  { signal, streams }: CommandContext,
+  client: Client,
+  { topic, changes }: { readonly topic: string; readonly changes: readonly ConfigChange[] },
+): Promise<void> {
+  const removals = changes.filter(({ operation }) => operation === 'delete')
+  if (removals.length === 0) return
+  // If the topic cannot be described, the change fails for the same reason.
+  const { entries } = (await describeConfigs(client, [{ type: 'topic', name: topic }], { signal }))[0]!
+  const remedyOf = (name: string, value: string) => `To undo: ottla topic alter ${topic} --set ${name}=${value}`
+  const warnings = await settingWarnings({ topic, entries, changes: removals, remedyOf }, { client, signal })
+  for (const warning of warnings) streams.writeError(warning)
 }
 
 export async function remove(

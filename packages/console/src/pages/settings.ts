@@ -11,6 +11,9 @@ import { Field, inputOf, Waiting } from './parts.ts'
 import { type Need, Permitted, useRefusal } from './permissions.ts'
 import { plainValue, readableValue } from './setting-value.ts'
 
+/** The settings of a topic that decide which records it retains. */
+const RETAINING = /^(retention\.|delete\.retention\.|cleanup\.policy$|m(in|ax)\.compaction\.lag\.)/
+
 interface SettingsListProps {
   readonly of: 'topic' | 'broker'
   /** The name of the topic, or the id of the broker. */
@@ -145,6 +148,7 @@ function SettingDialog({ owner, setting, onClose, onDone }: SettingDialogProps):
   const text = secret ? typed : plainValue(name, typed)
   const readable = readableValue(name, text, format)
   const [isReset, setReset] = useState(false)
+  const retains = owner.of === 'topic' && RETAINING.test(name)
   const run = async (): Promise<string> => {
     await fetchJson(pathOf(owner), { method: 'PATCH', body: { [name]: isReset ? null : text } })
     onDone()
@@ -177,7 +181,9 @@ function SettingDialog({ owner, setting, onClose, onDone }: SettingDialogProps):
           'label',
           { class: 'check' },
           h('input', { type: 'checkbox', checked: isReset, onChange: () => setReset(!isReset) }),
-          defaultValue === null ? t.useDefault : t.useDefaultOf(defaultValue || t.empty),
+          // The brokers may set another value than the built-in default, so naming that could hide a deletion.
+          defaultValue === null || retains ? t.useDefault : t.useDefaultOf(defaultValue || t.empty),
         ),
+    isReset && retains ? h('p', { role: 'alert' }, h('strong', null, t.resetMayDelete)) : null,
   )
 }

@@ -317,6 +317,7 @@ export const english = {
   fixedExplained: 'To change it, edit the broker’s properties file and restart the broker',
   change: 'Change',
   useDefault: 'Reset to default',
+  resetMayDelete: 'The topic then uses the value of the brokers. If that retains less, records are deleted.',
   useDefaultOf: (value: string) => `Reset to default: ${value}`,
 
   // Groups

@@ -372,6 +372,7 @@ export const chinese: Texts = {
   fixedExplained: '需修改 broker 的配置文件并重启',
   change: '修改',
   useDefault: '恢复默认值',
+  resetMayDelete: '主题随后将使用 Broker 的值。如果该值保留的数据更少，消息将被删除。',
   useDefaultOf: (value) => `恢复默认值：${value}`,
 
   // Groups

@@ -1,7 +1,13 @@
 /** Finds the changes of a topic's settings that would delete records sooner, or acknowledge them with fewer copies. */
-import { type ConfigChange, type ConfigEntry, describeCluster, describeConfigs } from '@ottla/client/admin'
+import type { Client } from '@ottla/client'
+import {
+  type ConfigChange,
+  type ConfigEntry,
+  type ConfigResource,
+  describeCluster,
+  describeConfigs,
+} from '@ottla/client/admin'
 import { inheritedValue, items, TOPIC_KEYS } from '@ottla/config'
-import type { Planning } from './change.ts'
 
 interface Risk {
   readonly isWeaker: (before: string, after: string) => boolean
@@ -32,19 +38,28 @@ interface Alteration {
   /** The topic's effective settings before the changes. */
   readonly entries: readonly ConfigEntry[]
   readonly changes: readonly ConfigChange[]
+  /** Returns the sentence that says how to keep the value of an override that is removed. */
+  readonly remedyOf: (name: string, value: string) => string
 }
 
-export async function settingWarnings({ topic, entries, changes }: Alteration, planning: Planning): Promise<string[]> {
+interface Cluster {
+  readonly client: Client
+  readonly signal: AbortSignal
+}
+
+export async function settingWarnings(alteration: Alteration, cluster: Cluster): Promise<string[]> {
+  const { topic, entries, changes, remedyOf } = alteration
   const warnings: string[] = []
   for (const { name, value } of changes) {
     const risk = RISKS.get(name)
-    const before = entries.find((entry) => entry.name === name)?.value
-    if (risk === undefined || before == null) continue
+    const { value: before, source } = entries.find((entry) => entry.name === name) ?? {}
+    if (risk === undefined || before == null || (value === null && source !== 'topic')) continue
     // The user may lack the permission to describe the brokers, which the change itself does not need.
-    const after = value ?? (await defaultOf({ topic, name }, planning).catch(() => null))
-    if (after !== null && !risk.isWeaker(before, after)) continue
+    const values = value === null ? await defaultsOf({ topic, name }, cluster).catch(() => [null]) : [value]
+    const after = values.find((one) => one === null || risk.isWeaker(before, one))
+    if (after === undefined) continue
     const change = `Warning: ${name} of topic "${topic}" changes from ${before} to`
-    const remedy = value === null ? ` To keep it, add "${name}: ${before}" to the topic's settings in the file.` : ''
+    const remedy = value === null ? ` ${remedyOf(name, before)}` : ''
     warnings.push(
       after === null
         ? `${change} the default, which cannot be read. A different value possibly ${risk.effect}.${remedy}\n`
@@ -54,21 +69,21 @@ export async function settingWarnings({ topic, entries, changes }: Alteration, p
   return warnings
 }
 
-/** Returns the value that the topic has without its override. */
-async function defaultOf({ topic, name }: { topic: string; name: string }, { client, signal }: Planning) {
+/** Returns the value that the topic has without its override on each broker, because their files may differ. */
+async function defaultsOf({ topic, name }: { topic: string; name: string }, { client, signal }: Cluster) {
+  const describe = async (resource: ConfigResource, options: { names: string[]; explained?: boolean }) => {
+    const { error, entries } = (await describeConfigs(client, [resource], { ...options, signal }))[0]!
+    if (error !== null) throw error
+    return entries
+  }
   const key = TOPIC_KEYS.get(name)!
-  const { brokers } = await describeCluster(client, { signal })
-  const broker = { type: 'broker', name: String(brokers[0]!.nodeId) } as const
   const names = key.brokerSynonyms.map((synonym) => synonym.name)
-  const { error, entries } = (await describeConfigs(client, [broker], { names, signal }))[0]!
-  if (error !== null) throw error
-  const inherited = inheritedValue(name, entries)
-  if (inherited !== null || name !== MIN_IN_SYNC) return inherited ?? key.defaultValue
-  // The default of this setting depends on the topic.
-  const [own] = await describeConfigs(client, [{ type: 'topic', name: topic }], {
-    names: [name],
-    explained: true,
-    signal,
-  })
-  return own!.entries[0]?.defaultValue ?? null
+  const { brokers } = await describeCluster(client, { signal })
+  const described = await Promise.all(
+    brokers.map(async ({ nodeId }) => await describe({ type: 'broker', name: String(nodeId) }, { names })),
+  )
+  // The built-in default of the minimum depends on the topic.
+  const [own] =
+    name === MIN_IN_SYNC ? await describe({ type: 'topic', name: topic }, { names: [name], explained: true }) : [key]
+  return described.map((entries) => inheritedValue(name, entries) ?? own?.defaultValue ?? null)
 }
