@@ -12,7 +12,8 @@ import { CommandError, throwFirst } from '../exit-codes.ts'
 /** Settings that are not copied, because they refer to brokers in the other cluster or configure mirroring. */
 export const CLUSTER_SPECIFIC_SETTINGS = /^(leader|follower)\.replication\.throttled\.replicas$|^mirror\./
 /**
- * This setting is copied only if the topic overrides it, because the new cluster's default is suited to that cluster's replication factor.
+ * The brokers' value of this setting is not copied, because the new cluster's default is suited to that cluster's replication factor. An
+ * override is copied, and so is the topic's automatic minimum if the new topic would get a lower one.
  */
 const MIN_IN_SYNC = 'min.insync.replicas'
 
@@ -73,8 +74,10 @@ function differing(
   there: readonly ConfigEntry[],
   here: ReadonlyMap<string, string | null>,
 ): { readonly wanted: { readonly [name: string]: string }; readonly unknown: readonly string[] } {
+  const isOwnMinimum = ({ value, source }: ConfigEntry): boolean =>
+    source === 'topic' || (source === 'default' && Number(value) > Number(here.get(MIN_IN_SYNC)))
   const own = there.filter(
-    ({ name, source }) => !CLUSTER_SPECIFIC_SETTINGS.test(name) && (name !== MIN_IN_SYNC || source === 'topic'),
+    (entry) => !CLUSTER_SPECIFIC_SETTINGS.test(entry.name) && (entry.name !== MIN_IN_SYNC || isOwnMinimum(entry)),
   )
   const unknown = own.filter(({ name, source }) => !here.has(name) && source !== 'default').map(({ name }) => name)
   const wanted = own.flatMap(({ name, value, source }): [string, string][] => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ObjectStoreError } from '@ottla/base/objects'
-import { DESCRIPTOR_NAME } from '@ottla/storage/remote'
+import { DESCRIPTOR_NAME, readDescriptor } from '@ottla/storage/remote'
 import { alterTopic, openTieredBroker } from '../../testing/tiered-broker.ts'
 
 test('an inaccessible descriptor is reported, and does not block the descriptors of other topics', async () => {
@@ -19,4 +19,14 @@ test('an inaccessible descriptor is reported, and does not block the descriptors
   await time.run(3000)
   assert.equal((await descriptors()).length, 2)
   assert.ok(logger.lines.some(({ fields }) => fields?.event === 'tiering.descriptor-write-failed'))
+})
+
+test("a descriptor has the topic's own defaults, so that an attached topic keeps them", async () => {
+  await using opened = await openTieredBroker()
+  const { objects, time } = opened.fixture
+  await alterTopic(opened.client, { 'default.deletion.protection': 'true' })
+  await time.run(3000)
+  const { key } = (await objects.list('')).find((one) => one.key.endsWith(DESCRIPTOR_NAME))!
+  const descriptor = await readDescriptor(objects, key.slice(0, -DESCRIPTOR_NAME.length))
+  assert.equal(descriptor!.descriptor!.configs['deletion.protection'], 'true')
 })

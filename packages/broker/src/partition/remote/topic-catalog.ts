@@ -161,7 +161,8 @@ export class TopicCatalog {
       state: 'active',
       partitions: topic.partitions.length,
       replicationFactor: replicasOf(topic),
-      configs: Object.fromEntries(topic.configs),
+      // An attached topic is created with an explicit replication factor, so it would get no automatic `min.insync.replicas`.
+      configs: Object.fromEntries([...(topic.defaults ?? []), ...topic.configs]),
       defaults: this.#defaults,
       writtenMs: before?.writtenMs ?? 0,
     }
