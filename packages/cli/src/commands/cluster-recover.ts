@@ -90,7 +90,8 @@ export function lossText({
     `${partitions.slice(0, NAMED_MAX).join(', ')}${partitions.length > NAMED_MAX ? ', … (--json lists all)' : ''}`
   const continued =
     `${countOf(fromLastBackup.length, 'partition')} will continue from the last backup, that of broker ${source}, ` +
-    `without any later records: ${named(fromLastBackup)}\n\n`
+    `without any later records: ${named(fromLastBackup)}\n` +
+    'To keep later records, a broker must be started on a newer disk or backup before the recovery is executed.\n\n'
   const leaderless =
     `${countOf(needingDecision.length, 'partition')} will have no leader, because no in-sync replica has its current disk: ${named(needingDecision)}\n` +
     'After the recovery, start a broker on a newer disk, or accept the loss of the newer records: ottla cluster elect-leaders --unclean\n\n'

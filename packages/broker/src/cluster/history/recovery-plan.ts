@@ -66,7 +66,8 @@ export interface RecoveryPlan {
   readonly restored: readonly number[]
   /**
    * Whether the disks were backed up one after the other: the source's is the last, and the metadata shows that every other broker has been
-   * restarted since its own backup. No disk can then have the records that were written after the source had stopped.
+   * restarted since its own backup. None of these disks has the records that were written after the source had stopped. Only the operator
+   * knows whether a newer disk survives elsewhere, so the plan names the partitions before it is executed.
    */
   readonly isRollingBackup: boolean
 }
