@@ -81,6 +81,24 @@ tests:
               summary: Group still lags by 22m 0s
               action: Add consumers to the group, or find out why its consumers are slow.
               runbook: docs/operate/troubleshooting.md#consumer-lag
+  - name: the alerts on groups keep the labels of their cluster, and a broker that judges no groups still reports a stuck one
+    interval: 1m
+    input_series:
+      - { series: 'kafka_consumergroup_lag{instance="old",env="x",consumergroup="still"}', values: '5x20' }
+      - { series: 'kafka_consumergroup_current_offset{instance="old",env="x",consumergroup="still"}', values: '7x20' }
+      - { series: 'kafka_consumergroup_lag{instance="old",env="x",consumergroup="busy"}', values: '5x20' }
+      - { series: 'kafka_consumergroup_current_offset{instance="old",env="x",consumergroup="busy"}', values: '7+1x20' }
+      - { series: 'kafka_consumergroup_lag{instance="new",env="x",consumergroup="before-marker"}', values: '1x20' }
+      - { series: 'kafka_consumergroup_current_offset{instance="new",env="x",consumergroup="before-marker"}', values: '7x20' }
+      - { series: 'ottla_health_unknown{instance="new",env="x",part="groups"}', values: '0x20' }
+      - { series: 'ottla_group_lag_seconds{instance="new",pod="new",env="x",consumergroup="late"}', values: '400x20' }
+      - { series: 'ottla_group_lag_seconds{instance="other",pod="other",env="y",consumergroup="late"}', values: '0x20' }
+    promql_expr_test:
+      - expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="OttlaGroupStuck",consumergroup="still",env="x"}', value: 1 }
+          - { labels: '{alertname="OttlaGroupLate",consumergroup="late",env="x"}', value: 1 }
   - name: an outage of the metadata store, an expiry, a stall, a lost partition and a failed judgement fire one alert each
     interval: 1m
     input_series:

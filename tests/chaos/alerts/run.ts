@@ -55,6 +55,13 @@ const fail = (error: unknown): void => {
   process.exitCode = 1
 }
 
+const names = ['ordinary life', ...EVENTS.map(({ name }) => name)]
+for (const word of words)
+  assert.ok(
+    names.some((name) => name.includes(word)),
+    `No part has "${word}" in its name: ${names.join('; ')}`,
+  )
+
 // Each process and each disk is cleaned up at an exit.
 process.setMaxListeners(100)
 await using stack = new AsyncDisposableStack()

@@ -167,9 +167,14 @@ groups:
           summary: "{{ $labels.path }} of {{ $labels.instance }} is almost full and rejects producers"
           action: Free space. Producers are then accepted again automatically.
           runbook: docs/operate/troubleshooting.md#disk-full
-      # A group's series move with its coordinator, so these rules drop the instance, and bridge the gap of a restart.
+      # A group's series move with its coordinator, so these rules drop the broker's labels, and bridge the gap of a restart.
+      # The second half is for brokers that judge no groups: older releases, embedded brokers, and those with metrics.health=false.
       - alert: OttlaGroupStuck
-        expr: max by (job, consumergroup, topic, partition) (last_over_time(ottla_group_stuck[2m])) > 0
+        expr: >-
+          max without (instance, broker, pod) (last_over_time(ottla_group_stuck[2m])) > 0
+          or max without (instance, broker, pod) (
+          kafka_consumergroup_lag{consumergroup!~".*[.]retry-dead"} and min_over_time(kafka_consumergroup_lag[5m]) > 0
+          and changes(kafka_consumergroup_current_offset[5m]) == 0 unless on (job, instance) ottla_health_unknown)
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -178,7 +183,7 @@ groups:
           runbook: docs/operate/troubleshooting.md#consumer-lag
       # The lag of NAME.retry-dead is the number of dead jobs of a queue.
       - alert: OttlaGroupLate
-        expr: max by (job, consumergroup) (last_over_time(ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"}[2m])) > 300
+        expr: max without (instance, broker, pod) (last_over_time(ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"}[2m])) > 300
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -186,7 +191,7 @@ groups:
           action: Add consumers to the group, or find out why its consumers are slow.
           runbook: docs/operate/troubleshooting.md#consumer-lag
       - alert: OttlaGroupVeryLate
-        expr: max by (job, consumergroup) (last_over_time(ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"}[2m])) > 900
+        expr: max without (instance, broker, pod) (last_over_time(ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"}[2m])) > 900
         for: 5m
         labels: { severity: page }
         annotations:
@@ -194,7 +199,7 @@ groups:
           action: Add consumers to the group, or find out why its consumers are slow.
           runbook: docs/operate/troubleshooting.md#consumer-lag
       - alert: OttlaGroupAhead
-        expr: max by (job, consumergroup) (last_over_time(ottla_group_verdict{verdict="ahead"}[2m])) > 0
+        expr: max without (instance, broker, pod, verdict) (last_over_time(ottla_group_verdict{verdict="ahead"}[2m])) > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
