@@ -1,11 +1,14 @@
 /** A broker of `ottla start` exports the judgement of `ottla top`, although no user may do anything without credentials. */
 import assert from 'node:assert/strict'
+import { createServer } from 'node:net'
 import { test } from 'node:test'
+import { issued } from '@ottla/base/testing/certificates.ts'
 import { systemClock } from '@ottla/base/time'
 import { openClient } from '@ottla/client'
 import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { BrokerProcess } from '../support/broker-process.ts'
+import { reservePort } from '../support/ports.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 import { waitUntil } from '../support/wait-until.ts'
 
@@ -42,4 +45,24 @@ test("a stopped group's problem and age are in the metrics after a restart", asy
   assert.match(metrics, /^ottla_problem\{kind="group-stuck",severity="error",subject="billing"\} 1$/m)
   assert.match(metrics, /^ottla_group_lag_seconds\{consumergroup="billing"\} 3[6-9]\d\d$/m)
   assert.match(metrics, /^ottla_health_unknown\{part="cluster"\} 0$/m)
+})
+
+test("the expiry of an identity provider's CA is announced", async () => {
+  using directory = new TempDirectory('health')
+  const port = await reservePort()
+  await using _provider = createServer((socket) => socket.destroy()).listen(port, '127.0.0.1')
+  const ca = directory.write('ca.pem', [issued('provider-ca', { ca: true, days: 20 }).chain])
+  const settings = [
+    'listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0',
+    'sasl.enabled.mechanisms=OAUTHBEARER',
+    'sasl.oauthbearer.expected.audience=ottla',
+    'sasl.oauthbearer.expected.issuer=provider',
+    `sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:${port}/keys`,
+    `listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=OAuthBearerLoginModule required ssl.truststore.type="PEM" ssl.truststore.location="${ca}";`,
+  ]
+  const args = ['--http', '127.0.0.1:0', ...settings.flatMap((one) => ['--set', one])]
+  await using broker = await BrokerProcess.start({ dataDir: directory.of('data'), listen: null, args })
+  const warning =
+    /CN=provider-ca.* of the identity provider of listener SASL_PLAINTEXT expires at .* restart the broker/
+  await waitUntil('the warning', () => broker.logLines.some((line) => warning.test(line)))
 })

@@ -96,6 +96,15 @@ export class ConditionChecks implements Disposable {
       ...listeners.certificates.map(({ name, settings: { identity, trusted } }) => {
         return { user: `listener ${name}`, chain: identity!.chain, trusted }
       }),
+      ...listeners.providerCertificates.map(({ listener, tls: { identity, trusted } }) => {
+        const remedy = 'Replace its file, and restart the broker'
+        return {
+          user: `the identity provider of listener ${listener}`,
+          chain: identity?.chain ?? null,
+          trusted,
+          remedy,
+        }
+      }),
       ...links.tlsSettings().map(({ link, tls: { identity, trusted } }) => {
         return { user: `link ${link}`, chain: identity?.chain ?? null, trusted, remedy: 'Set a new store on the link' }
       }),

@@ -105,6 +105,14 @@ export class BrokerListeners implements AsyncDisposable {
     return [...this.#bound.values().map(({ security }) => security.tls), this.#httpTls].filter((tls) => tls != null)
   }
 
+  /** The certificates with which the listeners connect to their identity providers. */
+  get providerCertificates(): { readonly listener: string; readonly tls: ClientTls }[] {
+    return [...this.#bound.values()].flatMap(({ socket, security }) => {
+      const tls = security.mechanisms?.get('OAUTHBEARER')?.providerTls
+      return tls === undefined ? [] : [{ listener: socket.name, tls }]
+    })
+  }
+
   /** The connections whose requests wait for their turn. */
   get waitingCount(): number {
     return this.#shared?.turn.waiting ?? 0

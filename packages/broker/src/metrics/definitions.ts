@@ -339,7 +339,7 @@ const PROCESS = {
   ottla_background_task_failures: gauge('Current failures of a background task.', { task: '' }),
   ottla_certificate_remaining_seconds: gauge(
     'Time until a certificate that the broker uses expires; negative afterwards.',
-    { user: 'a listener, a link or metadata.store', subject: '' },
+    { user: 'a listener, its identity provider, a link or metadata.store', subject: '' },
   ),
   ottla_heap_used_bytes: gauge('JavaScript heap in use by the event loop.'),
   ottla_heap_max_bytes: gauge('Heap size at which the process fails.'),

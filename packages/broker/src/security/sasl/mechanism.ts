@@ -1,5 +1,6 @@
 /** The interface between a SASL mechanism and network/sasl-authenticator.ts, which drives the exchange with the client. */
 import type { LimitUse } from '@ottla/base'
+import type { ClientTls } from '@ottla/base/tls'
 import type { Groups } from '../authorizer.ts'
 
 /** A SASL mechanism. If it implements `Disposable`, the owner must dispose it. */
@@ -9,6 +10,8 @@ export interface SaslMechanism<Step = SaslStep | Promise<SaslStep>> extends Part
   begin(): SaslExchange<Step>
   /** The authentications that wait, if their number is limited. */
   limit?(): LimitUse | undefined
+  /** The certificates with which it connects to an identity provider. They are loaded once. */
+  readonly providerTls?: ClientTls
 }
 
 export interface SaslExchange<Step = SaslStep | Promise<SaslStep>> {

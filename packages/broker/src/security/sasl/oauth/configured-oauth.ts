@@ -6,7 +6,7 @@ import { httpRequest, ProviderUrlError, providerUrl } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import { NetworkError } from '@ottla/base/network'
 import type { Clock, Timers } from '@ottla/base/time'
-import { clientTls, TlsSettingsError } from '@ottla/base/tls'
+import { type ClientTls, clientTls, TlsSettingsError } from '@ottla/base/tls'
 import { GROUPS_CLAIM, items, REQUIRED_CLAIMS } from '@ottla/config'
 import { NO_GROUPS } from '../../authorizer.ts'
 import type { SaslMechanism } from '../mechanism.ts'
@@ -61,7 +61,8 @@ export function configuredOauth(sources: OauthSources): SaslMechanism & Disposab
     consoleId: sources.consoleId,
   }
   const groupsOf = groupsReader(sources)
-  return oauthBearer({ keys: keysOf(sources), rules, groupsOf, clock })
+  const { keys, tls } = keySourceOf(sources)
+  return { ...oauthBearer({ keys, rules, groupsOf, clock }), ...(tls && { providerTls: tls }) }
 }
 
 function requiredClaimsOf({ setting }: OauthSources): RequiredClaims | undefined {
@@ -94,7 +95,12 @@ function groupsReader(sources: OauthSources): OauthBearerOptions['groupsOf'] {
   }
 }
 
-function keysOf(sources: OauthSources): ProviderKeys {
+interface KeySource {
+  readonly keys: ProviderKeys
+  readonly tls?: ClientTls
+}
+
+function keySourceOf(sources: OauthSources): KeySource {
   const text = sources.setting(URL_SETTING)?.trim() ?? ''
   if (text === '') {
     const why = 'tokens cannot be verified without the keys of an identity provider'
@@ -102,7 +108,7 @@ function keysOf(sources: OauthSources): ProviderKeys {
   }
   try {
     const url = providerUrl(text)
-    return url.protocol === 'file:' ? new KeyFile(fileURLToPath(url), sources) : endpoint(url, sources)
+    return url.protocol === 'file:' ? { keys: new KeyFile(fileURLToPath(url), sources) } : endpoint(url, sources)
   } catch (error) {
     const isExpected = [ProviderUrlError, DiskError, KeySetError, TlsSettingsError].some(
       (kind) => error instanceof kind,
@@ -113,7 +119,7 @@ function keysOf(sources: OauthSources): ProviderKeys {
   }
 }
 
-function endpoint(url: URL, sources: OauthSources): KeyEndpoint {
+function endpoint(url: URL, sources: OauthSources): KeySource {
   const { files, clock, timers, logger, setting } = sources
   // As in Kafka, the TLS settings for the identity provider are options of the JAAS login module.
   const options = parseJaas(setting('sasl.jaas.config') ?? '')?.options ?? new Map<string, string>()
@@ -123,7 +129,7 @@ function endpoint(url: URL, sources: OauthSources): KeyEndpoint {
     if (status === 200) return body
     throw new NetworkError(`the endpoint returned HTTP status ${status}`, 'EPROTO')
   }
-  return new KeyEndpoint({
+  const keys = new KeyEndpoint({
     address: `${url.origin}${url.pathname}`,
     load,
     refreshMs: numberOf(sources, 'sasl.oauthbearer.jwks.endpoint.refresh.ms', 1),
@@ -133,6 +139,7 @@ function endpoint(url: URL, sources: OauthSources): KeyEndpoint {
     timers,
     logger,
   })
+  return { keys, tls }
 }
 
 function claimName({ setting }: OauthSources, name: string): string {
