@@ -46,11 +46,12 @@ export interface HostSummary {
   readonly traffic?: ClientTraffic
 }
 
+/** A problem of the cluster. */
 export interface Problem {
   /** What is wrong, such as `no-leader` or `certificate-expiry`. Later versions add kinds. */
   readonly kind: string
   readonly severity: 'error' | 'warning'
-  /** What is affected, such as `broker 2`, `topic orders`, `cluster`, or the name of a group. */
+  /** What is affected, such as `broker 2`, `topic orders` or `cluster`. */
   readonly subject: string
   /** When the problem began, or null if it was already there at the first reading, and no broker dates it. */
   readonly sinceMs: number | null
@@ -76,9 +77,22 @@ export type ProblemCode =
   | 'topics-behind'
   | 'task-failing'
   | 'on-hold'
-  | 'group-stuck'
-  | 'group-late'
-  | 'group-ahead'
+
+/** A problem of a group. Its fields mean the same as those of `Problem`. */
+export interface GroupProblem {
+  readonly kind: string
+  readonly severity: 'error' | 'warning'
+  /** The name of the group. */
+  readonly subject: string
+  readonly sinceMs: number | null
+  readonly message: string
+  readonly advice: string
+  readonly page: string | null
+  readonly code: GroupProblemCode
+  readonly values: ProblemValues
+}
+
+export type GroupProblemCode = 'group-stuck' | 'group-late' | 'group-ahead'
 
 export interface ProblemValues {
   /** Broker ids, separated by commas. */
@@ -255,6 +269,8 @@ export interface GroupSummary {
   readonly unknownPartitions?: number
   /** With the verdict `catching-up`: the estimated time to catch up at the current rate. Absent if there is too little history. */
   readonly caughtUpSeconds?: number
+  /** True if records seem to have waited for over 5 minutes, but the group consumes that many within a minute. Absent otherwise. */
+  readonly keepsUp?: boolean
   /** The partitions in which the group makes no progress, while a record has waited for over 5 minutes. Absent if there are none. */
   readonly stuck?: readonly { readonly topic: string; readonly partition: number }[]
 }
@@ -270,7 +286,7 @@ export interface GroupsBehind {
   /** The number of counted groups that are lagging. */
   readonly behind: number
   /** The problems of the groups, the longest wait first, at most 20. Absent if there are none. */
-  readonly problems?: readonly Problem[]
+  readonly problems?: readonly GroupProblem[]
   /** The groups with the highest lag. */
   readonly furthest: readonly GroupSummary[]
   /**

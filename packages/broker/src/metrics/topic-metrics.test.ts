@@ -51,3 +51,9 @@ test("a judgement replaces the estimate, and gives the lag of other brokers' par
     'ottla_group_lag_seconds{consumergroup="g"} 600',
   ])
 })
+
+test('before its first judgement, only a group without lag has an age', () => {
+  const ages = (highWatermark: number) =>
+    lagSamples([{ isInIsr: true, highWatermark }], { lagSeconds: null, lags: {} }).slice(1)
+  assert.deepEqual([ages(7), ages(8)], [['ottla_group_lag_seconds{consumergroup="g"} 0'], []])
+})

@@ -112,7 +112,10 @@ export class TopicMetrics {
       topics.flatMap(({ labels, sum: lag }) => (lag === null ? [] : [[labels, lag]])),
     )
     yield* series('ottla_group_lag_seconds', groups, (group) => {
-      const seconds = group.judged === undefined ? estimatedSeconds(group) : group.judged.lagSeconds
+      // A group without lag needs no judgement, so the first scrape has its age too.
+      const isEstimated =
+        group.judged === undefined || (group.judged.lagSeconds === null && group.topics.every((one) => one.sum === 0))
+      const seconds = isEstimated ? estimatedSeconds(group) : group.judged!.lagSeconds
       return seconds === null ? [] : [[group.labels, seconds]]
     })
     yield* series('ottla_group_unknown_lag_partitions', groups, ({ topics }) =>

@@ -50,9 +50,8 @@ export class BrokersReader implements ClusterReader {
         const cluster = await this.#cluster(shown)
         const isRead = await reading
         const groups = isRead ? this.#sortedGroups() : null
-        const problems = [...cluster.problems, ...groupProblems(groups ?? [], this.#client.ports.clock.wallMs())]
-        problems.sort((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
-        return { page: 'overview', ...cluster, problems, groups }
+        const ofGroups = groupProblems(groups ?? [], this.#client.ports.clock.wallMs())
+        return { page: 'overview', ...cluster, groups, ...(ofGroups.length > 0 && { groupProblems: ofGroups }) }
       }
       case 'groups':
         await this.#readGroups(shown)

@@ -5,11 +5,19 @@
 import { formatIsoTime } from '@ottla/base/time'
 import { isUnderReplicated } from '@ottla/insight/cluster'
 import { isHealthKnown } from '@ottla/insight/groups'
-import type { Group, GroupSummary, Problem, RecordRow, UnknownReason, Verdict } from '@ottla/insight/views'
+import type {
+  Group,
+  GroupProblem,
+  GroupSummary,
+  Problem,
+  RecordRow,
+  UnknownReason,
+  Verdict,
+} from '@ottla/insight/views'
 import { bytesText, countOf, countText } from '../output.ts'
 import { brokerSection } from './broker-section.ts'
 import { type Column, type Page, type Row, type Section, textOrDash, UNKNOWN, WIDE } from './page.ts'
-import type { ClusterStats, PageLocation, Reading, TopicStats } from './readings.ts'
+import type { ClusterStats, Overview, PageLocation, Reading, TopicStats } from './readings.ts'
 import { type Span, type Style, wrapped } from './styled-text.ts'
 
 const HEALTH_STYLES: Readonly<Record<Verdict, Style>> = {
@@ -33,7 +41,7 @@ interface RenderContext {
 export function pageOf(reading: Reading, { nowMs, rows }: RenderContext): Page {
   switch (reading.page) {
     case 'overview':
-      return overviewPage(reading, reading.groups, { nowMs, rows })
+      return overviewPage(reading, { nowMs, rows })
     case 'topics':
       return { sentences: [], sections: [topicSection(reading)] }
     case 'groups':
@@ -47,8 +55,11 @@ export function pageOf(reading: Reading, { nowMs, rows }: RenderContext): Page {
   }
 }
 
-function overviewPage(cluster: ClusterStats, groups: readonly GroupSummary[] | null, context: RenderContext): Page {
-  const { problems, topics, brokers, hosts } = cluster
+function overviewPage(cluster: Overview, context: RenderContext): Page {
+  const { groups, groupProblems = [], topics, brokers, hosts } = cluster
+  const problems = [...cluster.problems, ...groupProblems].sort(
+    (a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'),
+  )
   const unhealthyCount = (groups ?? []).filter(({ verdict }) => verdict !== null && verdict !== 'fine').length
   const judged = (groups ?? []).filter(isHealthKnown).length
   const isKnown = judged === groups?.length
@@ -80,7 +91,7 @@ function overviewPage(cluster: ClusterStats, groups: readonly GroupSummary[] | n
 }
 
 /** Returns only the most severe problems, to leave space for the tables. The pages of the brokers and the groups have the others. */
-function worstProblems(problems: readonly Problem[], { nowMs, rows }: RenderContext): Span[] {
+function worstProblems(problems: readonly (Problem | GroupProblem)[], { nowMs, rows }: RenderContext): Span[] {
   const shown = problems.slice(0, Math.max(1, Math.floor(rows / PROBLEM_ROWS)))
   const others = problems.length - shown.length
   const keys = new Set(problems.slice(shown.length).map(({ kind }) => (kind.startsWith('group-') ? 3 : 4)))
@@ -91,7 +102,7 @@ function worstProblems(problems: readonly Problem[], { nowMs, rows }: RenderCont
   return [...problemSentences(shown, nowMs), ...(others === 0 ? [] : [more])]
 }
 
-function problemSentences(problems: readonly Problem[], nowMs: number): Span[] {
+function problemSentences(problems: readonly (Problem | GroupProblem)[], nowMs: number): Span[] {
   const lasting = (sinceMs: number | null) =>
     sinceMs === null ? '' : ` (for ${spanText(Math.max(0, nowMs - sinceMs))})`
   return problems.flatMap(({ severity, sinceMs, message, advice }): Span[] => [

@@ -1,6 +1,14 @@
 /** Defines the pages of `ottla top`, and the data that is fetched from the cluster for each page. */
 import type { TopicDescription } from '@ottla/client/admin'
-import type { BrokerSummary, Group, GroupSummary, HostSummary, Problem, RecordRow } from '@ottla/insight/views'
+import type {
+  BrokerSummary,
+  Group,
+  GroupProblem,
+  GroupSummary,
+  HostSummary,
+  Problem,
+  RecordRow,
+} from '@ottla/insight/views'
 
 /** The list pages, in the same order as in the console. */
 export const LISTS = ['overview', 'topics', 'groups', 'brokers'] as const
@@ -49,8 +57,15 @@ export interface ClusterStats {
   readonly topics: readonly TopicStats[]
 }
 
+export interface Overview extends ClusterStats {
+  readonly page: 'overview'
+  readonly groups: readonly GroupSummary[] | null
+  /** Absent if there are none. */
+  readonly groupProblems?: readonly GroupProblem[]
+}
+
 export type Reading =
-  | (ClusterStats & { readonly page: 'overview'; readonly groups: readonly GroupSummary[] | null })
+  | Overview
   | (ClusterStats & { readonly page: 'topics' | 'brokers' })
   | { readonly page: 'groups'; readonly groups: readonly GroupSummary[] }
   | {

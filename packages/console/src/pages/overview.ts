@@ -6,6 +6,7 @@ import { type ComponentChildren, h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type {
   ClusterOverview,
+  GroupProblem,
   GroupSummary,
   GroupsBehind,
   MirrorSummary,
@@ -103,7 +104,7 @@ function withUnjudged({ unjudged, ...groups }: GroupsBehind): GroupsBehind {
 }
 
 interface HealthProps {
-  readonly problems: readonly Problem[]
+  readonly problems: readonly (Problem | GroupProblem)[]
   readonly isPartial: boolean
   /** The lagging groups or the error from fetching them. Null until the first response. */
   readonly groups: GroupsBehind | HttpError | null
@@ -130,7 +131,7 @@ function Health({ problems, isPartial, groups }: HealthProps): JSX.Element {
   return h('h1', { class: `health ${problems[0]!.severity}` }, h(Icon, { name: 'bad' }), t.needsYou(problems.length))
 }
 
-function Problems({ problems }: { problems: readonly Problem[] }): JSX.Element {
+function Problems({ problems }: { problems: readonly (Problem | GroupProblem)[] }): JSX.Element {
   const { t, format } = useConsole()
   return h(
     'section',

@@ -1,8 +1,11 @@
 /** Describes the problems of the cluster in the language of the page. */
-import type { ClusterOverview, Problem, ProblemCode } from '../api.ts'
+import type { ClusterOverview, GroupProblem, Problem, ProblemCode } from '../api.ts'
 import type { Texts } from './texts-en.ts'
 
-export function problemText({ message, advice, code, values }: Problem, t: Texts): { message: string; advice: string } {
+export function problemText(
+  { message, advice, code, values }: Problem | GroupProblem,
+  t: Texts,
+): { message: string; advice: string } {
   return t.problems[code]?.(values) ?? { message, advice }
 }
 

@@ -1,4 +1,4 @@
-import type { ProblemCode, ProblemValues, ReasonCode } from '../api.ts'
+import type { GroupProblemCode, ProblemCode, ProblemValues, ReasonCode } from '../api.ts'
 import { englishAccess } from './texts-access-en.ts'
 
 /** The English UI strings. Every translation implements `Texts` (texts-zh.ts). Counts of type string are already formatted. */
@@ -8,7 +8,9 @@ function many(count: number, one: string, more: string): string {
 }
 
 /** Translations of the problem descriptions that the server sends in English. */
-type ProblemTexts = Partial<Record<ProblemCode, (values: ProblemValues) => { message: string; advice: string }>>
+type ProblemTexts = Partial<
+  Record<ProblemCode | GroupProblemCode, (values: ProblemValues) => { message: string; advice: string }>
+>
 
 export const english = {
   // Page layout

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { withProperty } from '@ottla/base/testing/with-property.ts'
+import { createTopics } from '@ottla/client/admin'
 import { startCluster } from '../testing/cluster-fixture.ts'
 import { problemsOf } from './cluster-problems.ts'
 import { readCluster } from './cluster-state.ts'
@@ -59,4 +60,15 @@ test('a broker that cannot be queried is a problem with its reason, and no missi
     [problems.map(({ kind, message }) => `${kind}: ${message}`), isPartial],
     [['broker-unreadable: Broker 2 cannot be queried: certificate has expired'], false],
   )
+})
+
+test('a first reading dates a missing broker', async (t) => {
+  await using stack = new AsyncDisposableStack()
+  const { time, client, brokers, stop, read } = await startCluster(stack, ['a', 'b'])
+  await time.until(createTopics(client, [{ name: 'orders', assignments: [[1, 2]] }]))
+  await stop(brokers[1]!)
+  const missing = (await read()).problems.find(({ kind }) => kind === 'brokers-missing')
+  assert.equal(missing?.subject, 'broker 2')
+  t.todo('A first reading cannot date a missing broker or leader')
+  assert.notEqual(missing.sinceMs, null)
 })

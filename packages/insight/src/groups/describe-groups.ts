@@ -5,9 +5,9 @@ import { describeGroups, describeShareRecords, type GroupDescription, listGroups
 import { onGroup } from '../access/known-permissions.ts'
 import { RESPONSE_MS_MAX } from '../cluster/log-directories.ts'
 import { inParallel } from '../in-parallel.ts'
-import type { Group, GroupSummary, Problem, RecordsInFlight, Subtopology } from '../views.ts'
+import type { Group, GroupProblem, GroupSummary, RecordsInFlight, Subtopology } from '../views.ts'
 import { GROUP_MS_MAX, type GroupAccess, groupLags, type LagQuery, type PartitionLag } from './group-lag.ts'
-import { groupProblems, isStuck } from './group-problems.ts'
+import { groupProblems, isStuck, keepsUpWithOldRecords } from './group-problems.ts'
 import { describeApplication } from './streams-application.ts'
 import { uncommittedPartitions } from './uncommitted-partitions.ts'
 import { groupVerdict } from './verdict.ts'
@@ -49,10 +49,12 @@ export async function groupStats(access: GroupAccess, names: readonly string[]):
 
 /** What the metrics show of a group. */
 export interface JudgedGroup extends GroupSummary {
-  readonly problem: Problem | null
+  readonly problem: GroupProblem | null
   /** The known lags in records, by `PARTITION TOPIC`. */
   readonly lags: Readonly<Record<string, number>>
   readonly lacksLeader: boolean
+  /** Whether some waiting record could not be read. */
+  readonly isUnread: boolean
 }
 
 /** Omits the same groups as `groupStats`. */
@@ -66,6 +68,9 @@ export async function judgeGroups(access: GroupAccess, names: readonly string[])
       partitions.flatMap(({ topic, partition, lag }) => (lag === null ? [] : [[`${partition} ${topic}`, lag]])),
     ),
     lacksLeader: partitions.some(({ unknown }) => unknown === 'no-leader'),
+    isUnread: partitions.some(
+      ({ committed, lag, waitingMs }) => committed !== null && lag !== null && waitingMs === null,
+    ),
   }))
 }
 
@@ -186,6 +191,7 @@ function summaryOf(
     lagSeconds: bound(Math.round(waitingMs / 1000), waiting.length === lags.length),
     verdict,
     ...(unknownPartitions > 0 && { unknownPartitions }),
+    ...(keepsUpWithOldRecords(lags) && { keepsUp: true }),
     ...(stuck.length > 0 && { stuck }),
     ...(isEstimable ? { caughtUpSeconds: Math.round(lag / shrinking / 1000) } : {}),
   }

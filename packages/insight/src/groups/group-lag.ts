@@ -46,6 +46,8 @@ export interface PartitionLag {
   readonly unknown?: UnknownReason
   /** The rate at which the lag has decreased over the last minutes, in records per millisecond. Null if there is too little history. */
   readonly shrinking: number | null
+  /** How far the committed offset has advanced in the last minute. Absent without a commit history. */
+  readonly consumedInMinute?: number
 }
 
 export interface LagQuery {
@@ -158,8 +160,11 @@ async function withHealth({ client, memory }: GroupAccess, rows: readonly Commit
     const fields = { group, topic, partition, committed }
     if (lag === null)
       return { ...fields, end: null, lag, waitingMs: null, verdict: null, unknown: 'no-leader', shrinking: null }
+    const commits = history?.get(group)?.get(`${partition} ${topic}`) ?? []
+    const earlier = commits.findLast(({ atMs }) => atMs <= nowMs - MINUTE_MS) ?? commits[0]
     return {
       ...fields,
+      ...(earlier && { consumedInMinute: committed - earlier.offset }),
       end: endOffset,
       lag: Math.max(0, lag),
       ...(judgements.get(row) ?? CAUGHT_UP),

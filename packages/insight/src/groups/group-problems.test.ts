@@ -4,6 +4,7 @@ import { systemClock } from '@ottla/base/time'
 import { Broker } from '@ottla/broker'
 import { openClient } from '@ottla/client'
 import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
+import { GroupConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import { lastHour } from '../cluster/last-hour.ts'
 import { ClusterMemory } from '../cluster-memory.ts'
@@ -18,8 +19,8 @@ const PROBLEMS: [group: Partial<GroupSummary>, problem: string | null][] = [
   [{ lagSeconds: 300 }, null],
   [{ lagSeconds: 301 }, 'warning group-late'],
   [{ lagSeconds: 901 }, 'error group-late'],
-  [{ lagSeconds: 901, verdict: 'catching-up', caughtUpSeconds: 60 }, null],
-  [{ lagSeconds: 901, verdict: 'catching-up', caughtUpSeconds: 61 }, 'error group-late'],
+  [{ lagSeconds: 901, keepsUp: true }, null],
+  [{ lagSeconds: 901, verdict: 'catching-up' }, 'error group-late'],
   [{ lagSeconds: 900, stuck }, 'warning group-stuck'],
   [{ lagSeconds: 901, name: 'mails.retry-dead' }, null],
   [{ lagSeconds: 901, protocol: 'share' }, null],
@@ -72,6 +73,38 @@ test('a new judge knows how long a record has waited, but one that saw it arrive
   await send(20)
   assert.deepEqual(await judge(), ['0 min, no problem', '0 min, no problem'])
   assert.deepEqual(await judge({ client, memory: new ClusterMemory() }), ['20 min, error', '20 min, no problem'])
+})
+
+test('a new judge finds no problem in a group that keeps up with old timestamps, but in one with a larger backlog', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { client, judge, send } = await open(stack)
+  const firstJudgement = async () => (await judge({ client, memory: new ClusterMemory() }))[0]
+  await Promise.all([20, 20, 20, 20].map(send))
+  await alterGroupOffsets(client, 'billing', { offsets: [{ topic: 'orders', partition: 1, offset: 2 }] })
+  assert.equal(await firstJudgement(), '20 min, no problem')
+  await send(20)
+  assert.equal(await firstJudgement(), '20 min, error')
+})
+
+test('a new judge finds no problem in a lone record with an old timestamp that has just arrived', async (t) => {
+  await using stack = new AsyncDisposableStack()
+  const { judge, send } = await open(stack)
+  await send(20)
+  const [judged] = await judge()
+  t.todo('A first reading takes the old timestamp of a rare record for its wait')
+  assert.match(judged!, /no problem/)
+})
+
+test('a member that holds an old record, and has never committed, is a problem', async (t) => {
+  await using stack = new AsyncDisposableStack()
+  const { client, memory, send } = await open(stack)
+  await send(20)
+  await using consumer = await GroupConsumer.join(client, { group: 'new', topics: ['orders'], autoCommit: false })
+  await consumer.ready()
+  const [judged] = await judgeGroups({ client, memory }, ['new'])
+  assert.deepEqual([judged!.members, judged!.unknownPartitions, judged!.verdict], [1, 1, null])
+  t.todo('A group that is stuck before its first commit fires no alert')
+  assert.notEqual(judged!.problem, null)
 })
 
 test('a record with a future timestamp has waited since it was first seen', async () => {

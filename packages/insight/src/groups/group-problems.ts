@@ -1,11 +1,9 @@
 /** Decides which groups are a problem. deploy/monitoring/alerts.yml has the same two limits. This module has no side effects. */
-import type { GroupSummary, Problem } from '../views.ts'
+import type { GroupProblem, GroupProblemCode, GroupSummary } from '../views.ts'
 import type { PartitionLag } from './group-lag.ts'
 
 export const LATE_SECONDS = 300
 export const VERY_LATE_SECONDS = 900
-/** A group that will have caught up within this time needs no operator. */
-const SOON_SECONDS = 60
 
 /** The lag of `QUEUE.retry-dead` is the number of a queue's dead jobs, which wait for an operator by design. */
 export function isExpectedToLag(group: string): boolean {
@@ -18,22 +16,31 @@ export function isStuck({ group, verdict, waitingMs }: Pick<PartitionLag, 'group
   return standsStill && (waitingMs ?? 0) > LATE_SECONDS * 1000 && !isExpectedToLag(group)
 }
 
+/**
+ * Whether the group's oldest records are old, but no more than it has consumed in the last minute. Then either their timestamps are old, which
+ * a first reading cannot see otherwise, or a backlog is about to end.
+ */
+export function keepsUpWithOldRecords(partitions: readonly PartitionLag[]): boolean {
+  const old = partitions.filter(({ waitingMs }) => (waitingMs ?? 0) > LATE_SECONDS * 1000)
+  return old.length > 0 && old.every(({ lag, consumedInMinute = 0 }) => lag! <= consumedInMinute)
+}
+
 /** Returns at most one problem for each group, the longest wait first. */
-export function groupProblems(groups: readonly GroupSummary[], nowMs: number): Problem[] {
+export function groupProblems(groups: readonly GroupSummary[], nowMs: number): GroupProblem[] {
   return groups
     .toSorted((a, b) => (b.lagSeconds ?? 0) - (a.lagSeconds ?? 0))
     .flatMap((group) => problemOf(group, nowMs) ?? [])
 }
 
 function problemOf(
-  { name, protocol, verdict, members, lagSeconds, caughtUpSeconds = Infinity, stuck = [] }: GroupSummary,
+  { name, protocol, verdict, members, lagSeconds, keepsUp = false, stuck = [] }: GroupSummary,
   nowMs: number,
-): Problem | null {
+): GroupProblem | null {
   const seconds = lagSeconds ?? 0
   // The oldest record of a share group may be a job that is not due yet, so its age alone means nothing.
   const isLate = seconds > LATE_SECONDS && protocol !== 'share' && !isExpectedToLag(name)
   const minutes = Math.floor(seconds / 60)
-  const problem = (code: 'group-stuck' | 'group-late' | 'group-ahead', message: string, advice: string): Problem => ({
+  const problem = (code: GroupProblemCode, message: string, advice: string): GroupProblem => ({
     kind: code,
     severity: isLate && seconds > VERY_LATE_SECONDS ? 'error' : 'warning',
     subject: name,
@@ -57,8 +64,7 @@ function problemOf(
       advice,
     )
   }
-  // A single reading cannot distinguish this from a group that keeps up with records that have old timestamps.
-  if (isLate && caughtUpSeconds > SOON_SECONDS) {
+  if (isLate && !keepsUp) {
     const advice =
       verdict === 'catching-up'
         ? 'It is catching up. More consumers would be faster.'

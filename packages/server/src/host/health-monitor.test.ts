@@ -4,7 +4,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { HealthMonitor } from './health-monitor.ts'
 
-const FINE = { verdict: 'fine', lagSeconds: 0, lags: {}, problem: null, lacksLeader: false }
+const FINE = { verdict: 'fine', lagSeconds: 0, lags: {}, problem: null, lacksLeader: false, isUnread: false }
 const PROBLEM = { kind: 'group-stuck', severity: 'error', subject: 'a', sinceMs: 5_000 }
 const STUCK = { ...FINE, verdict: 'stuck', lagSeconds: 999, problem: PROBLEM, stuck: [{ topic: 't', partition: 1 }] }
 const OF_STUCK = [
@@ -78,6 +78,19 @@ test('a missing leader does not end a problem, but a complete judgement does', a
     'ottla_group_verdict{consumergroup="a",verdict="fine"} 1',
     'a 0',
   ])
+})
+
+test('a group whose waiting record cannot be read is unknown, and gets an estimate', async () => {
+  const { scrape } = monitored()
+  assert.deepEqual(await scrape(['a'], [{ name: 'a', ...FINE, verdict: null, lagSeconds: null, isUnread: true }]), [
+    'ottla_group_verdict{consumergroup="a",verdict="unknown"} 1',
+    'ottla_health_unknown{part="groups"} 1',
+  ])
+})
+
+test('the group with the empty id is left to the estimate, and is no failure', async () => {
+  const { scrape, urls } = monitored()
+  assert.deepEqual([await scrape([''], []), urls], [[], []])
 })
 
 test('a judge that hangs delays no scrape, and soon counts as failed', async () => {

@@ -11,7 +11,7 @@ import { family, type MetricDefinition, type Sample } from '@ottla/base/metrics'
 import { type Clock, type Timers, withTimeout } from '@ottla/base/time'
 import type { HealthScope, JudgedHealth, JudgedLag } from '@ottla/broker/options'
 import type { JudgedGroup } from '@ottla/insight/groups'
-import type { Problem } from '@ottla/insight/views'
+import type { GroupProblem, Problem } from '@ottla/insight/views'
 
 /** A scrape waits for the round until the round is this old. It then reports the previous results. */
 const WAIT_MS_MAX = 2_000
@@ -77,8 +77,10 @@ export class HealthMonitor {
   }
 
   /** Never rejects. */
-  async judge(scope: HealthScope): Promise<JudgedHealth> {
+  async judge(whole: HealthScope): Promise<JudgedHealth> {
     const { clock, timers } = this.#options
+    // As in Kafka, old clients may commit with an empty group id, but that group cannot be described.
+    const scope = { ...whole, groups: whole.groups.filter((name) => name !== '') }
     const nowMs = clock.monotonicMs()
     if (this.#round === null && nowMs >= this.#nextRoundMs) this.#round = { startMs: nowMs, done: this.#run(scope) }
     const round = this.#round
@@ -111,9 +113,11 @@ export class HealthMonitor {
       const judged = new Map(response instanceof Error ? [] : response.map((group) => [group.name, group]))
       for (const name of batch) {
         const found = judged.get(name)
-        this.#groups.set(name, outcomeOf(found, this.#groups.get(name)?.last ?? null))
-        if (found === undefined)
-          reason ??= response instanceof Error ? response.message : `cannot read the offsets of group "${name}"`
+        const outcome = outcomeOf(found, this.#groups.get(name)?.last ?? null)
+        this.#groups.set(name, outcome)
+        if (outcome.hasFailed)
+          reason ??=
+            response instanceof Error ? response.message : `cannot read the offsets or records of group "${name}"`
       }
     }
     return reason
@@ -157,19 +161,19 @@ export class HealthMonitor {
   #report({ groups: names, hasCluster }: HealthScope): JudgedHealth {
     const lags = new Map<string, JudgedLag>()
     const cluster = hasCluster ? this.#cluster : null
-    const problems = [...(cluster?.last ?? [])]
+    const problems: (Problem | GroupProblem)[] = [...(cluster?.last ?? [])]
     const [verdicts, stuck]: [Sample[], Sample[]] = [[], []]
     for (const consumergroup of names) {
       const { last = null, hasFailed = false } = this.#groups.get(consumergroup) ?? {}
       const shown = hasFailed && last?.problem == null ? null : last
       verdicts.push([{ consumergroup, verdict: shown?.verdict ?? 'unknown' }, 1])
-      // A group that awaits its first judgement gets no estimate, which would take a transaction's marker for a waiting record.
+      // A group that awaits its first judgement gets no estimate, which starts at 0, and would end its alerts after each restart.
       if (shown !== null || !hasFailed) lags.set(consumergroup, shown ?? { lagSeconds: null, lags: {} })
       if (shown?.problem != null) problems.push(shown.problem)
       for (const { topic, partition } of shown?.stuck ?? [])
         stuck.push([{ consumergroup, topic, partition: `${partition}` }, 1])
     }
-    const labelsOf = ({ kind, severity, subject }: Problem) => ({ kind, severity, subject })
+    const labelsOf = ({ kind, severity, subject }: Problem | GroupProblem) => ({ kind, severity, subject })
     const samples: Record<keyof typeof HEALTH_METRICS, Sample[]> = {
       ottla_problem: problems.map((one) => [labelsOf(one), 1]),
       ottla_problem_start_time_seconds: problems.flatMap((one) =>
@@ -187,8 +191,12 @@ export class HealthMonitor {
   }
 }
 
-/** A judgement without some partition's leader does not end a problem, which may be in that partition. */
+/**
+ * A judgement without some partition's leader does not end a problem, which may be in that partition. One without some waiting record has
+ * failed, because no other alert would report that.
+ */
 function outcomeOf(found: JudgedGroup | undefined, last: JudgedGroup | null): Outcome<JudgedGroup> {
-  const hasFailed = found === undefined || (found.lacksLeader && found.problem === null && last?.problem != null)
+  const hasFailed =
+    found === undefined || (found.problem === null && (found.isUnread || (found.lacksLeader && last?.problem != null)))
   return { last: hasFailed ? last : found, hasFailed }
 }
