@@ -17,8 +17,8 @@ export function isStuck({ group, verdict, waitingMs }: Pick<PartitionLag, 'group
 }
 
 /**
- * Whether the group's oldest records are old, but no more than it has consumed in the last minute. Then either their timestamps are old, which
- * a first reading cannot see otherwise, or a backlog is about to end.
+ * Whether the group's oldest records are old, but no more than it has consumed in the last minute. Then either their timestamps are
+ * old, which a first reading cannot see otherwise, or a backlog is about to end.
  */
 export function keepsUpWithOldRecords(partitions: readonly PartitionLag[]): boolean {
   const old = partitions.filter(({ waitingMs }) => (waitingMs ?? 0) > LATE_SECONDS * 1000)
