@@ -39,7 +39,7 @@ async function settingOf(resource: ConfigResource, name: string) {
 test('a topic that is auto-created by a producer has three replicas', skip ? { skip } : {}, async () => {
   await succeed('kcat', ['-b', bootstrap, '-P', '-t', 'written'], { input: 'hello\n' })
   assert.deepEqual(await replicasOf('written'), [3])
-  assert.deepEqual(await settingOf({ type: 'topic', name: 'written' }, 'min.insync.replicas'), ['2', 'topic'])
+  assert.deepEqual(await settingOf({ type: 'topic', name: 'written' }, 'min.insync.replicas'), ['2', 'default'])
 })
 
 test('the brokers report the default replication factor', async () => {
