@@ -1,5 +1,5 @@
 /**
- * Topics are deleted, recreated and moved while broker 3 is away. When it returns, it must end up with the directories of a broker that was
+ * Topics are deleted, recreated and moved while broker 3 is down. When it returns, it must end up with the directories of a broker that was
  * up. But if the metadata was restored, or an election was unclean, its copies may be the only ones, and it must preserve them.
  */
 
@@ -28,7 +28,7 @@ const REST_MS = 8_000
 
 export const STRAYS_SCENARIO: Scenario = {
   name: 'strays',
-  summary: 'topics are deleted and moved while a broker is away, also after restored metadata or an unclean election',
+  summary: 'topics are deleted and moved while a broker is down, also after restored metadata or an unclean election',
   faultsMs: 0,
   expected: [],
   knownFaults: [],

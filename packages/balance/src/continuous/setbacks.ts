@@ -45,7 +45,7 @@ export class Setbacks {
     const sizes = new Map<number, ReadonlyMap<string, number>>()
     const isUp = (id: number): boolean => isRunning(state, id)
     for (const move of own) {
-      // The status already names a broker that is away.
+      // The status already names a broker that is down.
       if (!move.to.every(isUp) || !move.from.some(isUp)) continue
       const sizeOn = (id: number): number =>
         getOrInsert(sizes, id, () => sizesOn(directories, id)).get(keyOf(move)) ?? 0
