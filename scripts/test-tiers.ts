@@ -82,7 +82,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
         'tests/chaos/hosts/verdict',
         ...within('tests/compat', 'oracle/compare', 'oracle/normalise', 'oracle/version-coverage'),
         'tests/e2e/production',
-        ...within('tests/mutation', 'deciding-files', 'mutation-report'),
+        'tests/mutation/mutation-report',
         ...within('tests/compat', 'queues/queue-ledger', 'same-lines', 'schemas/recorded', 'sync-trace'),
         ...within('tests/compat/tools', 'comparison', 'tool-output'),
         ...within('tests/support', 'install-once', 'transcript', 'ports'),

@@ -38,8 +38,10 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
       - run: npm ci
-      - run: npm run mutation
+      - run: npm run mutation -- --changed "$(git rev-list -1 --before=yesterday HEAD)" --sample 3000 --minutes 45
 
   programs:
     runs-on: ubuntu-24.04

@@ -23,6 +23,10 @@ const PRODUCT = /^packages\/(?!simulator\/|bench\/)[^/]+\/src\/(?!(.*\/)?testing
 const OTHER_TESTS_MAX = 8
 const UNCOMMITTED = '0'.repeat(40)
 
+export function isProductCode(path: string): boolean {
+  return PRODUCT.test(path)
+}
+
 /** `range` is `FROM..TO`, or `FROM` for all later commits and the uncommitted changes of tracked files. */
 export async function changedFiles(range: string, { root, paths, testFiles }: ChangeOptions): Promise<ChangedFile[]> {
   const git = async (...args: string[]) => `${(await succeed('git', args, { cwd: root })).output}`
@@ -33,19 +37,16 @@ export async function changedFiles(range: string, { root, paths, testFiles }: Ch
   const commits = new Map(entries.map(([commit, ...files]) => [commit, files]))
   // A file that was renamed after the range is in none of its commits, so blame decides.
   const candidates = (await git('diff', '--name-only', '--diff-filter=d', from, '--', ...paths)).split('\n')
-  const files = await Array.fromAsync(
-    candidates.filter((path) => PRODUCT.test(path)),
-    async (path) => {
-      const blamed = (await git('blame', '--porcelain', `^${from}`, '--', path)).matchAll(/^([\da-f]{40}) \d+ (\d+)/gm)
-      const lines = new Set(blamed.filter(([, commit]) => commits.has(commit)).map(([, , line]) => Number(line) - 1))
-      return { path, lines, tests: nearestTests(path, { testFiles, commits: [...commits.values()] }) }
-    },
-  )
+  const files = await Array.fromAsync(candidates.filter(isProductCode), async (path) => {
+    const blamed = (await git('blame', '--porcelain', `^${from}`, '--', path)).matchAll(/^([\da-f]{40}) \d+ (\d+)/gm)
+    const lines = new Set(blamed.filter(([, commit]) => commits.has(commit)).map(([, , line]) => Number(line) - 1))
+    return { path, lines, tests: nearestTests(path, { testFiles, commits: [...commits.values()] }) }
+  })
   return files.filter(({ lines }) => lines.size > 0)
 }
 
 /**
- * Returns the file's own test, those of its folder, and those of its package that were changed together with it. A shared commit counts
+ * Returns the file's own tests, those of its folder, and those of its package that were changed together with it. A shared commit counts
  * less the more files it has.
  */
 export function nearestTests(
@@ -54,7 +55,7 @@ export function nearestTests(
 ): string[] {
   const shared = commits.filter((files) => files.includes(path))
   const affinityOf = (test: string): number =>
-    test === path.replace(/\.ts$/, '.test.ts')
+    test.startsWith(path.replace(/ts$/, ''))
       ? Number.MAX_VALUE
       : shared.reduce((sum, files) => sum + (files.includes(test) ? 1 / files.length : 0), 0)
   const ranked = testFiles

@@ -25,13 +25,15 @@ test('a run that has no time for any mutant does not pass', async () => {
   assert.equal(exitCode, 1)
 })
 
-test('passes if the tests kill every mutant of a deciding file', async () => {
+test('passes if the tests kill every mutant of a named file', async () => {
   const { exitCode, text } = await mutation('packages/broker/src/partition/maintenance/tombstone-retention.ts')
-  assert.match(text, /[1-9]\d* +\d+ +\d+ +0 +0\.0 % {2}all\n$/)
+  assert.match(text, /[1-9]\d* +\d+ +0 +0\.0 % {2}all\n$/)
   assert.equal(exitCode, 0)
 })
 
-test('rejects a mistyped path or budget', async () => {
+test('rejects a missing or mistyped path or budget', async () => {
+  assert.match((await mutation()).text, /Nothing to mutate/)
+  assert.match((await mutation('packages/tables/src/index.ts')).text, /there are no mutants/)
   assert.match((await mutation('--changed', 'HEAD', 'packages/tabels')).text, /Cannot mutate "packages\/tabels"/)
   assert.match((await mutation(...CHANGE, '--minutes', '5m')).text, /Cannot use --minutes 5m/)
 })

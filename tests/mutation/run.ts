@@ -1,31 +1,25 @@
 /**
- * `npm run mutation`: plants small bugs, one at a time, and runs the tests near each. Exit code 1 if a mutant survives that is not listed as
- * equivalent.
+ * `npm run mutation`: plants small bugs, one at a time, and runs the tests near each. Exit code 1 if a mutant survives.
  *
  *   run.ts --changed RANGE [PATH...]     a sample of the mutants in the lines that FROM..TO, or everything after FROM, has changed
  *          [--minutes 5] [--sample 300]  the run ends at whichever comes first
  *          [--seed TEXT]                 default: the current commit
- *   run.ts                               all mutants of all deciding files
- *   run.ts PATH...                       those of the deciding files at or below these paths, or of any other source files
- *   run.ts --list                        the deciding files and their functions
+ *   run.ts PATH...                       all mutants of these source files, or of the product code in these folders
  *
  *   --tests '*.test.ts'                  use these test files of each file's folder; commas separate several
  *   --jobs N                             the number of processes; default: one for each core
  */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, globSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { dirname, join, relative, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 // tidy-ignore layers: Mutants must run in the tiers and under the conditions of the test runner.
 import { entriesOf, TIERS, testFiles } from '../../scripts/test-tiers.ts'
 import { REPOSITORY, succeed } from '../support/processes.ts'
-import { changedFiles } from './changed-files.ts'
-import { type DecidingFile, decidingFiles, testsOf } from './deciding-files.ts'
+import { changedFiles, isProductCode, nearestTests } from './changed-files.ts'
 import { type Planted, plant, shuffled } from './mutants.ts'
 import { type FileReport, fileReport, HEADING, summary } from './mutation-report.ts'
 import { type Trial, tryMutants } from './trials.ts'
-
-type Target = Pick<DecidingFile, 'path' | 'tests' | 'equivalent'>
 
 const { values, positionals } = parseArgs({
   options: {
@@ -33,14 +27,12 @@ const { values, positionals } = parseArgs({
     minutes: { type: 'string', default: '5' },
     sample: { type: 'string', default: '300' },
     seed: { type: 'string' },
-    list: { type: 'boolean' },
     tests: { type: 'string' },
     jobs: { type: 'string', default: `${availableParallelism()}` },
   },
   allowPositionals: true,
 })
 const paths = positionals.map((argument) => relative(REPOSITORY, resolve(argument)) || '.')
-const listed = await decidingFiles()
 const stop = new AbortController()
 
 function positive(name: 'minutes' | 'sample' | 'jobs'): number {
@@ -55,16 +47,21 @@ function isUnitTest(file: string): boolean {
   return TIERS.unit.includes(entriesOf(file)[0]!)
 }
 
-function targetsOf(wanted: string): Target[] {
-  const below = listed.filter(({ path }) => path === wanted || path.startsWith(`${wanted}/`))
-  if (below.length > 0) return below
-  if (wanted.endsWith('.ts') && existsSync(join(REPOSITORY, wanted))) return [{ path: wanted }]
-  throw new Error(`Cannot mutate "${wanted}": it is neither a source file nor a folder with deciding files`)
+function sourcesAt(wanted: string): string[] {
+  if (wanted.endsWith('.ts') && existsSync(join(REPOSITORY, wanted))) return [wanted]
+  const below = globSync(join(wanted, '**/*.ts'), { cwd: REPOSITORY }).filter(isProductCode)
+  if (below.length > 0) return below.toSorted()
+  throw new Error(`Cannot mutate "${wanted}": it is neither a source file nor a folder with product code`)
+}
+
+function testsBeside(path: string, patterns: readonly string[]): string[] {
+  const found = patterns.flatMap((pattern) => globSync(join(dirname(path), pattern), { cwd: REPOSITORY }).toSorted())
+  return [...new Set(found)]
 }
 
 function tryAll({ mutants, sources }: Planted, nearest: ReadonlyMap<string, readonly string[]>): Promise<Trial[]> {
   const named = values.tests?.split(',')
-  const tests = new Map(Array.from(nearest, ([path, own]) => [path, named ? testsOf({ path, tests: named }) : own]))
+  const tests = new Map(Array.from(nearest, ([path, own]) => [path, named ? testsBeside(path, named) : own]))
   return tryMutants(mutants, {
     root: REPOSITORY,
     sources,
@@ -80,10 +77,9 @@ function tryAll({ mutants, sources }: Planted, nearest: ReadonlyMap<string, read
 }
 
 /** Prints the file's problems, and fails the run if it has any. */
-function report(target: Target, { trials, isSample }: { trials: readonly Trial[]; isSample: boolean }): FileReport {
-  const source = readFileSync(join(REPOSITORY, target.path), 'utf8')
-  const own = trials.filter(({ fileName }) => fileName === target.path)
-  const result = fileReport(target, { source, trials: own, isSample })
+function report(path: string, trials: readonly Trial[]): FileReport {
+  const source = readFileSync(join(REPOSITORY, path), 'utf8')
+  const result = fileReport(path, { source, trials: trials.filter(({ fileName }) => fileName === path) })
   for (const problem of result.problems) console.log(problem)
   if (result.problems.length > 0) process.exitCode = 1
   return result
@@ -103,10 +99,10 @@ async function mutateChange(range: string): Promise<void> {
   const sample = shuffled(all, seed).slice(0, sampleSize)
   const trials = await tryAll({ mutants: sample, sources }, new Map(changed.map(({ path, tests }) => [path, tests])))
   const tried = [...new Set(trials.map(({ fileName }) => fileName))].toSorted()
-  const folders = Array.from(Map.groupBy(tried, dirname), ([folder, inFolder]) => {
-    const targets = inFolder.map((path) => listed.find((one) => one.path === path) ?? { path })
-    return { folder, reports: targets.map((target) => report(target, { trials, isSample: true })) }
-  })
+  const folders = Array.from(Map.groupBy(tried, dirname), ([folder, inFolder]) => ({
+    folder,
+    reports: inFolder.map((path) => report(path, trials)),
+  }))
   console.log(HEADING)
   for (const { folder, reports } of folders) console.log(summary(reports, folder))
   console.log(
@@ -120,25 +116,27 @@ async function mutateChange(range: string): Promise<void> {
   if (trials.length === 0 && all.length > 0) process.exitCode = 1
 }
 
-async function mutateFiles(targets: readonly Target[]): Promise<void> {
+async function mutateFiles(files: readonly string[]): Promise<void> {
+  const unitTests = testFiles().filter(isUnitTest)
   const reports: FileReport[] = []
+  let tried = 0
   console.log(HEADING)
   // One run for each folder keeps the heap of the test processes small.
-  for (const group of Map.groupBy(targets, ({ path }) => dirname(path)).values()) {
-    const tests = new Map(group.map((target) => [target.path, testsOf(target)]))
-    const trials = await tryAll(await plant([...tests.keys()], REPOSITORY), tests)
+  for (const group of Map.groupBy(files, dirname).values()) {
+    const tests = new Map(group.map((path) => [path, nearestTests(path, { testFiles: unitTests, commits: [] })]))
+    const trials = await tryAll(await plant(group, REPOSITORY), tests)
     stop.signal.throwIfAborted()
-    for (const target of group) {
-      reports.push(report(target, { trials, isSample: false }))
-      console.log(summary(reports.slice(-1), target.path))
+    tried += trials.length
+    for (const path of group) {
+      reports.push(report(path, trials))
+      console.log(summary(reports.slice(-1), path))
     }
   }
   console.log(summary(reports, 'all'))
+  if (tried === 0) throw new Error(`Cannot mutate "${paths.join('", "')}": there are no mutants`)
 }
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => stop.abort())
-if (values.list === true) {
-  for (const { path, decides, functions } of listed)
-    console.log(`${path} (${decides.join(', ')})\n    ${functions.join(', ')}`)
-} else if (values.changed !== undefined) await mutateChange(values.changed)
-else await mutateFiles(paths.length === 0 ? listed : paths.flatMap(targetsOf))
+if (values.changed !== undefined) await mutateChange(values.changed)
+else if (paths.length > 0) await mutateFiles([...new Set(paths.flatMap(sourcesAt))])
+else throw new Error('Nothing to mutate: name files or folders, or pass --changed RANGE')
