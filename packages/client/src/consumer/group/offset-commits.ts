@@ -145,8 +145,13 @@ export class OffsetCommits {
       const first = failed[0]
       if (first === undefined) return { error: null, shouldRetry: false, open: [] }
       const isOther = identity().epoch !== me.epoch
-      const shouldRetry = failed.every(({ error }) => this.#shouldRetry(error, isOther))
-      return { error: this.#error(first.error), shouldRetry, open: offsets.filter(isOpen) }
+      // The error that ends the retries is reported. A transient one would hide it, and fail the other calls of a shared request too.
+      const final = failed.find(({ error }) => !this.#shouldRetry(error, isOther))
+      return {
+        error: this.#error((final ?? first).error),
+        shouldRetry: final === undefined,
+        open: offsets.filter(isOpen),
+      }
     } catch (error) {
       options.signal?.throwIfAborted()
       if (!(error instanceof Error)) throw error
