@@ -18,6 +18,7 @@ interface User {
 /** The fields that tests read. */
 export interface StoredEvent {
   readonly class_uid: number
+  readonly time: number
   readonly activity_name: string
   readonly status: string
   readonly status_code?: string

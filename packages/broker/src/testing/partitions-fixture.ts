@@ -73,6 +73,8 @@ export class PartitionsFixture {
   partitions!: Partitions
   directories!: LogDirectory[]
   image = emptyImage
+  /** The parts of each published image besides its topics and settings. */
+  baseImage = emptyImage
   readonly #journalRandom = seededRandom('keys')
 
   constructor({ paths = ['/data'], seed = '1', syncDelayMs }: PartitionsFixtureOptions = {}) {
@@ -118,7 +120,7 @@ export class PartitionsFixture {
   ): void {
     const images = topics.map(topicImage)
     this.image = {
-      ...emptyImage,
+      ...this.baseImage,
       revision: this.image.revision + 1,
       isReloaded,
       configs,

@@ -125,9 +125,9 @@ export class FakeBroker {
   }
 }
 
-/** A cluster of one broker on `broker:9092`, which leads all partitions of the topic `t`. */
-export async function fakeCluster(options: { partitions?: number } = {}) {
-  const time = new FakeTime()
+/** A cluster of one broker on `broker:9092`, which leads all partitions of the topic `t`. See `FakeTime` for `isAlone`. */
+export async function fakeCluster(options: { partitions?: number; isAlone?: boolean } = {}) {
+  const time = new FakeTime(options)
   const network = new MemoryNetwork({ timers: time })
   const broker = await FakeBroker.start(network.join('broker'), 9092)
   broker.on(Metadata, ({ topics }) =>

@@ -1,0 +1,81 @@
+/**
+ * Two new producers each pipeline five batches to four partitions of a broker that rejects batches at random. As in Kafka, a log accepts any
+ * sequence from a producer that it does not know, so only `RejectedBatches` keeps a batch from overtaking the first.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
+import { eachWalk } from '@ottla/base/testing/walk.ts'
+import type { ErrorName } from '@ottla/protocol'
+import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { RejectedBatches, sentBatchOf } from './rejected-batches.ts'
+
+test('each log stores the batches of each producer in order, and never rejects the oldest one as out of order', async () => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 600 : 30 }, async (walk) => {
+    let nowMs = 0
+    const rejections = new RejectedBatches({ monotonicMs: () => nowMs })
+    // `oldest` is the first sequence that is not acknowledged, and `next` the one that the producer sends next.
+    const streams = ['t', 'u'].flatMap((topicName) =>
+      [0, 1].flatMap((index) =>
+        [5, 6].map((producerId) => ({
+          name: `${producerId} to ${topicName}-${index}`,
+          topicName,
+          topicId: topicName.toUpperCase(),
+          index,
+          producerId,
+          producerEpoch: 0,
+          oldest: 0,
+          next: 0,
+          isKnown: false,
+        })),
+      ),
+    )
+
+    function send(stream: (typeof streams)[number], fault: ErrorName | null): void {
+      const { topicName, topicId, index, producerId, producerEpoch, oldest, isKnown } = stream
+      if (stream.next >= oldest + 5 || walk.oneIn(3, 'from its oldest batch')) stream.next = oldest
+      const baseSequence = stream.next++
+      const buffer = testBatch({ producerId, producerEpoch, baseSequence, count: 1 })
+      const logEndOffset = streams.filter((one) => one.topicId === topicId && one.index === index && one.isKnown).length
+      const log = { logEndOffset, producers: { remembersBatchesOf: () => isKnown } }
+      const ofLog = isKnown && baseSequence !== oldest ? 'OUT_OF_ORDER_SEQUENCE_NUMBER' : null
+      const error = fault ?? ofLog ?? rejections.admit(buffer, 0, { topicName, topicId, index, log })?.error
+      if (error === undefined) {
+        assert.equal(baseSequence, stream.oldest++, 'A batch has overtaken another')
+        stream.isKnown = true
+        return
+      }
+      if (baseSequence === oldest && fault === null)
+        assert.ok(error === 'NOT_ENOUGH_REPLICAS' && logEndOffset === 0 && oldest > 0, `The oldest batch got ${error}`)
+      // One producer names the topic, and the other gives its id.
+      rejections.add(sentBatchOf({ buffer, at: 0 }, { topic: producerId === 5 ? topicName : topicId, index }), error)
+    }
+
+    await walk.take(
+      100,
+      {
+        'a batch arrives': [8, () => send(walk.pick(streams), null)],
+        'a batch is rejected': [
+          8,
+          () => send(walk.pick(streams), walk.pick(['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR'])),
+        ],
+        'a producer abandons its batches, and bumps its epoch': () => {
+          const stream = walk.pick(streams)
+          Object.assign(stream, { producerEpoch: stream.producerEpoch + 1, oldest: 0, next: 0 })
+        },
+        'another broker stores the batches of a topic, which is then recreated': () => {
+          const name = walk.pick(['t', 'u'])
+          for (const one of streams.filter(({ topicName }) => topicName === name))
+            Object.assign(one, {
+              topicId: `${one.topicId}+`,
+              oldest: one.oldest + 5,
+              next: one.oldest + 5,
+              isKnown: false,
+            })
+          rejections.forgetTopics(new Set([name]))
+        },
+      },
+      () => (nowMs += 2_000),
+    )
+  })
+})
