@@ -52,7 +52,7 @@ test('after an installation, a supervisor says how to get a dead broker back, an
   assert.deepEqual(await supervisor.exited, { exitCode: 1, signal: null })
   assert.match(
     logged('supervisor.broker-exited')[0].message,
-    /^Another version of Ottla was installed .* stays down until then\. Stop "ottla start"/,
+    /^Another version of Ottla was installed .* cannot be restarted automatically\. Stop "ottla start"/,
   )
   assert.equal(logged('supervisor.broker-started').length, 2)
 })

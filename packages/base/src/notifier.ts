@@ -14,14 +14,14 @@ export class Notifier {
   /** Resolves at the next `notifyAll`. Rejects with the signal's reason if the signal aborts first. */
   async wait({ signal }: { signal?: AbortSignal | undefined } = {}): Promise<void> {
     signal?.throwIfAborted()
-    const turn = deferred<void>()
-    const abort = (): void => turn.reject(signal?.reason)
+    const waiter = deferred<void>()
+    const abort = (): void => waiter.reject(signal?.reason)
     signal?.addEventListener('abort', abort, { once: true })
-    this.#waiting.add(turn)
+    this.#waiting.add(waiter)
     try {
-      await turn.promise
+      await waiter.promise
     } finally {
-      this.#waiting.delete(turn)
+      this.#waiting.delete(waiter)
       signal?.removeEventListener('abort', abort)
     }
   }
@@ -29,7 +29,7 @@ export class Notifier {
   notifyAll(): void {
     // Clearing a set allocates, even if it is empty.
     if (!this.hasWaiters) return
-    for (const turn of this.#waiting) turn.resolve()
+    for (const waiter of this.#waiting) waiter.resolve()
     this.#waiting.clear()
   }
 }

@@ -19,9 +19,9 @@ import type { Kafka } from '@ottla/client/kafka'
 import { flagOf, numberOr } from '@ottla/client/kafkajs/coercion'
 import { type ReceivedMessage, receivedMessage } from '@ottla/client/kafkajs/messages'
 import { ProtocolError } from '@ottla/protocol'
+import { CallQueue } from './call-queue.ts'
 import type { Connection } from './connection.ts'
 import type { Events } from './events.ts'
-import { Turns } from './turns.ts'
 
 export const CONSUMER_EVENTS = {
   CONNECT: 'consumer.connect',
@@ -89,7 +89,7 @@ export class KafkajsConsumer {
   #running: Promise<void> = Promise.resolve()
   /** The options of a run that has announced a restart. If a listener stops the consumer first, the next `connect` restarts it. */
   #restarting: RunOptions | null = null
-  readonly #turns = new Turns()
+  readonly #calls = new CallQueue()
   /** The number of pending calls that handlers have made. `stop` must not wait for these handlers. */
   #innerCallCount = 0
   readonly #stopMayContinue = new Notifier()
@@ -106,7 +106,7 @@ export class KafkajsConsumer {
 
   connect(): Promise<void> {
     const { signal } = this.#stopping
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       if (this.#connected === null) {
         this.#connected = await this.#connection.enter()
         this.#events.emit(CONSUMER_EVENTS.CONNECT)
@@ -124,18 +124,18 @@ export class KafkajsConsumer {
   /** Resolves when the member has its assignment, or after READY_WAIT_MS_MAX. In both cases, no later message is missed. */
   run(options: RunOptions): Promise<void> {
     const { signal } = this.#stopping
-    return this.#inTurn(async () => await this.#run(options, signal))
+    return this.#enqueue(async () => await this.#run(options, signal))
   }
 
   /** Finishes the messages in progress, commits their offsets, and leaves the group. A handler that calls it is not waited for. */
   stop(): Promise<void> {
     this.#interrupt()
-    return this.#inTurn(async () => await this.#stop())
+    return this.#enqueue(async () => await this.#stop())
   }
 
   disconnect(): Promise<void> {
     this.#interrupt()
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       await this.#stop()
       if (this.#connected === null) return
       this.#connected = null
@@ -237,11 +237,11 @@ export class KafkajsConsumer {
     this.#events.emit(CONSUMER_EVENTS.STOP)
   }
 
-  async #inTurn(act: () => Promise<void>): Promise<void> {
-    if (this.#consumer?.isInHandler !== true) return await this.#turns.run(act)
+  async #enqueue(act: () => Promise<void>): Promise<void> {
+    if (this.#consumer?.isInHandler !== true) return await this.#calls.run(act)
     this.#innerCallCount++
     this.#stopMayContinue.notifyAll()
-    await this.#turns.run(act).finally(() => this.#innerCallCount--)
+    await this.#calls.run(act).finally(() => this.#innerCallCount--)
   }
 
   #partitionsOf(topics: readonly TopicPartitions[]): GroupPartition[] {
@@ -292,7 +292,7 @@ export class KafkajsConsumer {
         const restart = !isFinal(error)
         if (restart) this.#restarting = options
         // After a permanent error, a listener may call `run` to join as a new member.
-        else void this.#inTurn(async () => await this.#leave(consumer))
+        else void this.#enqueue(async () => await this.#leave(consumer))
         this.#connection.log.error(error)
         this.#events.emit(CONSUMER_EVENTS.CRASH, { error, restart, groupId: this.#settings.consumer.group })
         if (!restart) return

@@ -7,9 +7,9 @@ import type { Client } from '@ottla/client'
 import { type NewMessage, producerRecord } from '@ottla/client/kafkajs/messages'
 import { type BatchResult, Producer, type ProducerOptions, type ProducerRecord } from '@ottla/client/producer'
 import { codecOf } from '@ottla/protocol/records'
+import { CallQueue } from './call-queue.ts'
 import type { Connection } from './connection.ts'
 import type { Events } from './events.ts'
-import { Turns } from './turns.ts'
 
 const EVENTS = { CONNECT: 'producer.connect', DISCONNECT: 'producer.disconnect' } as const
 
@@ -36,7 +36,7 @@ export class KafkajsProducer {
   readonly #connection: Connection
   readonly #options: ProducerOptions
   readonly #events: Events
-  readonly #turns = new Turns()
+  readonly #calls = new CallQueue()
   #client: Client | null = null
   readonly #producers = new Map<string, Producer>()
 
@@ -51,7 +51,7 @@ export class KafkajsProducer {
   }
 
   connect(): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#calls.run(async () => {
       if (this.#client !== null) return
       this.#client = (await this.#connection.enter()).client
       this.#events.emit(EVENTS.CONNECT)
@@ -60,7 +60,7 @@ export class KafkajsProducer {
 
   /** Flushes pending messages, and disconnects. */
   disconnect(): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#calls.run(async () => {
       if (this.#client === null) return
       this.#client = null
       await Promise.all(this.#producers.values().map((producer) => producer.close()))

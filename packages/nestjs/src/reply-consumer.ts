@@ -8,10 +8,10 @@ import type { Client } from '@ottla/client'
 import type { AssignedConsumer } from '@ottla/client/consumer'
 import type { Kafka } from '@ottla/client/kafka'
 import { receivedMessage } from '@ottla/client/kafkajs/messages'
+import { CallQueue } from './call-queue.ts'
 import type { Connection } from './connection.ts'
 import { CONSUMER_EVENTS, createdTopic, type RunOptions, type Subscription } from './consumer.ts'
 import type { Events } from './events.ts'
-import { Turns } from './turns.ts'
 
 const RESTART_MS = 1000
 /** How long to wait for a reply topic that is being created, in ms. Replies cannot be received until the topic exists. */
@@ -23,7 +23,7 @@ export class ReplyConsumer {
   readonly #events: Events
   readonly #topics = new Set<string>()
   #connected: { readonly kafka: Kafka; readonly client: Client } | null = null
-  readonly #turns = new Turns()
+  readonly #calls = new CallQueue()
   #stopping = new AbortController()
   #running: Promise<void> = Promise.resolve()
 
@@ -37,7 +37,7 @@ export class ReplyConsumer {
   }
 
   connect(): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#calls.run(async () => {
       if (this.#connected !== null) return
       this.#connected = await this.#connection.enter()
       this.#events.emit(CONSUMER_EVENTS.CONNECT)
@@ -67,7 +67,7 @@ export class ReplyConsumer {
   }
 
   disconnect(): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#calls.run(async () => {
       this.#stopping.abort()
       await this.#running
       this.#stopping = new AbortController()

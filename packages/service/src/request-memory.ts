@@ -3,7 +3,7 @@
  *
  * - **Bodies**: the bytes that were received or decompressed. A request that does not fit is rejected at once.
  * - **Values**: what the bodies become, such as parsed JSON and records. A route estimates this from the bytes, before it builds anything.
- *   A request waits for its turn, and reserves only once, so waiting requests cannot deadlock. Small requests never wait for large ones,
+ *   A request waits in a queue, and reserves only once, so waiting requests cannot deadlock. Small requests never wait for large ones,
  *   and the requests of one caller take at most half, so a caller whose writes are slow delays only itself.
  * - **Responses** that callers have not read yet.
  */

@@ -83,7 +83,7 @@ export class EventQueue implements Disposable {
       return this.#push({ event, bytes, onStored: undefined })
     if (this.#lost === null)
       logger.error(
-        'Dropping audit events, because too many wait to be stored. The trail will report their number. Check the audit topic',
+        'Dropping audit events, because their queue is full. The trail will report their number. Check the audit topic',
         { event: 'audit.events-dropped' },
       )
     this.#lost ??= { count: 0, sinceMs: event.timeMs, timeMs: event.timeMs }
@@ -163,7 +163,7 @@ export class EventQueue implements Disposable {
       try {
         // The leader writes offsets into the batch.
         await write(Buffer.from(batch))
-        if (isLogged) logger.info('Audit events are stored again', { event: 'audit.recovered', ...taskFields('audit') })
+        if (isLogged) logger.info('Resumed storing audit events', { event: 'audit.recovered', ...taskFields('audit') })
         return
       } catch (error) {
         if (clock.monotonicMs() >= logFromMs && !signal.aborted) {

@@ -14,7 +14,7 @@ import { ShareFetchOperation, type ShareFetchResult } from '../share-partition/s
 import type { SharePartition } from '../share-partition/share-partition.ts'
 import {
   FINAL_EPOCH,
-  partitionsInTurn,
+  rotatePartitions,
   type ShareSession,
   type TopicPartitionId,
 } from '../share-partition/share-sessions.ts'
@@ -123,7 +123,7 @@ function targetsOf(
 ): { readonly failed: TopicRow[]; readonly found: SharePartition[] } {
   const failed: TopicRow[] = []
   const found: SharePartition[] = []
-  for (const id of partitionsInTurn(session)) {
+  for (const id of rotatePartitions(session)) {
     const target = targetOf(parts, context, { groupId: session.groupId, ...id })
     if (typeof target !== 'string') found.push(target)
     else failed.push({ topicId: id.topicId, row: emptyRow(id.partition, target) })

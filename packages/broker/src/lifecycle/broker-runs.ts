@@ -124,7 +124,7 @@ export class BrokerRuns implements AsyncDisposable {
           })
         else if (reason !== awaited)
           given.logger.error(
-            'This broker cannot restart yet, and serves no clients. It keeps trying, and resumes when the cause is corrected',
+            'This broker cannot restart yet, and serves no clients. It retries, and resumes when the cause is corrected',
             { event: 'broker.restart-failed', reason },
           )
         awaited = waits ? reason : ''

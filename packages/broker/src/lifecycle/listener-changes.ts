@@ -64,7 +64,7 @@ interface Change {
 
 export class ListenerChanges {
   readonly #options: ListenerChangesOptions
-  readonly #turn = new Semaphore({ permitsMax: 1 })
+  readonly #mutex = new Semaphore({ permitsMax: 1 })
   #pending = 0
 
   constructor(options: ListenerChangesOptions) {
@@ -75,7 +75,7 @@ export class ListenerChanges {
     if (this.#pending > WAITING_MAX)
       return new ProtocolError('REQUEST_TIMED_OUT', `${WAITING_MAX} other changes of listeners are waiting: try again`)
     this.#pending++
-    await this.#turn.acquire()
+    await this.#mutex.acquire()
     try {
       return await this.#alter(command, options)
     } catch (error) {
@@ -83,7 +83,7 @@ export class ListenerChanges {
       throw error
     } finally {
       this.#pending--
-      this.#turn.release()
+      this.#mutex.release()
     }
   }
 

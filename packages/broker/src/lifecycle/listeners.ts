@@ -300,7 +300,7 @@ export class BrokerListeners implements AsyncDisposable {
       await step()
       return []
     } catch (error) {
-      const message = `Cannot ${what}. Correct the cause, and repeat the change`
+      const message = `Cannot ${what}. Correct the cause, and retry the change`
       this.#options.ports.logger.error(message, { event: 'listener.change-failed', error })
       return [errorMessageOf(error)]
     }

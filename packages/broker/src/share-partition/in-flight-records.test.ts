@@ -241,9 +241,9 @@ test('releasing a record as unprocessed does not increase its delivery count, ev
 test('reads alternate between due delayed records and new records', () => {
   const records = empty()
   acquire(records, [{ ...batch(0, 999), delayed: [{ first: 0, last: 999, dueMs: 10 }] }])
-  const turns = (logEnd: number) => [1, 2, 3, 4].map(() => records.takeTurn(10, { rules: RULES, logEnd }))
-  assert.deepEqual(turns(1_001), [0, 1_000, 0, 1_000])
-  assert.deepEqual(turns(1_000), [0, 0, 0, 0])
+  const readOffsets = (logEnd: number) => [1, 2, 3, 4].map(() => records.chooseReadOffset(10, { rules: RULES, logEnd }))
+  assert.deepEqual(readOffsets(1_001), [0, 1_000, 0, 1_000])
+  assert.deepEqual(readOffsets(1_000), [0, 0, 0, 0])
 })
 
 test('updates a metric and logs a message when a full delayed-record index merges its ranges', () => {
@@ -654,7 +654,7 @@ for (const [rule, event, nowMs, rules, read] of READS) {
 test('without delayed records, a read has no end, and there is no index to store', () => {
   const records = held()
   records.release('b', RULES)
-  assert.equal(records.takeTurn(1, { rules: RULES, logEnd: 20 }), 10)
+  assert.equal(records.chooseReadOffset(1, { rules: RULES, logEnd: 20 }), 10)
   assert.deepEqual(
     [records.readEnd(10, 1), records.indexVersion, records.nextDueMs(1), records.spansInFlight],
     [Infinity, null, Infinity, 2],
@@ -700,7 +700,7 @@ test('a new leader reads every unfinished record that the stored index does not 
     const records = new InFlightRecords(stored, { index })
     assert.deepEqual(records.indexSnapshot().ranges, expected)
     assert.deepEqual(
-      [1, 2].map(() => records.takeTurn(1, { rules: RULES, logEnd: 500 })),
+      [1, 2].map(() => records.chooseReadOffset(1, { rules: RULES, logEnd: 500 })),
       [100, 100],
     )
   }

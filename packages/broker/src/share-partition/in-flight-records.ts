@@ -72,7 +72,7 @@ export class InFlightRecords {
   #firstLockEndMs = Infinity
   #lastTotals: SpanTotals
   /** Whether the last read was for delayed records. */
-  #wasDelayedTurn = false
+  #wasLastReadDelayed = false
 
   constructor(stored: StoredRecords, { isStored = true, index = null, limits }: InFlightOptions = {}) {
     this.#finished = new FinishedRecords(stored, limits?.finishedRuns)
@@ -126,13 +126,16 @@ export class InFlightRecords {
    * new records. In a large index, at least one range is always due, which would otherwise starve the released and new records. `logEnd` is
    * the offset after the last record that consumers may read.
    */
-  takeTurn(nowMs: number, { rules, logEnd }: { readonly rules: DeliveryRules; readonly logEnd: number }): number {
+  chooseReadOffset(
+    nowMs: number,
+    { rules, logEnd }: { readonly rules: DeliveryRules; readonly logEnd: number },
+  ): number {
     const next = this.nextOffset(nowMs, rules)
     const undelayed = this.#firstUndelayed(nowMs)
     // Records that were in flight at the previous leader are not treated as delayed, so that they are redelivered in offset order.
     const isDelayed = next < undelayed && this.#index.earliest!.dueMs !== UNREAD_MS
-    const yields = isDelayed && this.#wasDelayedTurn && undelayed < (this.isFull ? this.endOffset : logEnd)
-    this.#wasDelayedTurn = isDelayed && !yields
+    const yields = isDelayed && this.#wasLastReadDelayed && undelayed < (this.isFull ? this.endOffset : logEnd)
+    this.#wasLastReadDelayed = isDelayed && !yields
     return yields ? undelayed : next
   }
 

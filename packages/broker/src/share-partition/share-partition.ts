@@ -24,7 +24,7 @@ import type { BatchesRead, RecordCounts } from './delivery-types.ts'
 import { encodeDueIndex, RANGE_OFFSETS_MIN } from './due-index.ts'
 import type { BatchScan, DueTimes } from './due-times.ts'
 import { mayKeepDelivering, wasReset } from './fencing.ts'
-import { FetchTurns } from './fetch-turns.ts'
+import { FetchQueue } from './fetch-queue.ts'
 import type { InFlightRecords, SharedLimits } from './in-flight-records.ts'
 import type { AcquiredRange, Acquisition } from './record-acquirer.ts'
 import type { ShareCounters } from './share-counters.ts'
@@ -90,7 +90,7 @@ export class SharePartition implements PartitionListener {
   #delayMs: number
   /** The version of the last written delayed-record index, and the earliest monotonic time for the next write. */
   #savedIndex = { version: -1, nextMs: 0 }
-  readonly #turns: FetchTurns
+  readonly #fetchQueue: FetchQueue
   readonly #letters: DeadLetterWrites
   readonly #bounds: BoundReports
 
@@ -100,7 +100,7 @@ export class SharePartition implements PartitionListener {
     this.#options = options
     this.#leaderEpoch = options.partition.leaderEpoch
     this.#delayMs = options.delayMs()
-    this.#turns = new FetchTurns({ hasRecords: () => this.#hasRecords })
+    this.#fetchQueue = new FetchQueue({ hasRecords: () => this.#hasRecords })
     this.#bounds = new BoundReports({ ...options, logger: options.logger.child(this.#logFields) })
     this.#letters = new DeadLetterWrites({
       ...options,
@@ -109,7 +109,7 @@ export class SharePartition implements PartitionListener {
       onEnded: (stored) => {
         this.#records!.archive(stored)
         this.#changed()
-        this.#turns.more()
+        this.#fetchQueue.more()
         if (this.#isLeaving) this.leave()
       },
     })
@@ -179,7 +179,7 @@ export class SharePartition implements PartitionListener {
   /** Called when the partition has more records, or when leadership moves to another broker. */
   wake(): void {
     this.changed()
-    this.#turns.more()
+    this.#fetchQueue.more()
   }
 
   changed(): void {
@@ -205,15 +205,15 @@ export class SharePartition implements PartitionListener {
     return { group: this.id.groupId, topic: this.partition.topicName, partition: this.partition.index }
   }
 
-  /** Calls `wake` when it is the fetch's turn to check for records. */
+  /** Calls `wake` when the fetch is the next to check for records. */
   listen(wake: () => void): void {
     // Retry the write if an earlier write failed to store some state.
     this.#changed()
-    this.#turns.add(wake)
+    this.#fetchQueue.add(wake)
   }
 
   unlisten(wake: () => void): void {
-    this.#turns.remove(wake)
+    this.#fetchQueue.remove(wake)
   }
 
   /**
@@ -222,11 +222,11 @@ export class SharePartition implements PartitionListener {
    */
   beginRead(wake: () => void): ShareRead | null {
     this.#expire()
-    if (!this.#turns.begin(wake)) return null
+    if (!this.#fetchQueue.begin(wake)) return null
     this.#readSinceMs = this.#options.clock.monotonicMs()
     const nowMs = this.#options.clock.wallMs()
     const logEnd = this.partition.reads.readableEnd(this.reader)
-    const offset = this.#records!.takeTurn(nowMs, { rules: this.#options.settings(), logEnd })
+    const offset = this.#records!.chooseReadOffset(nowMs, { rules: this.#options.settings(), logEnd })
     return { offset, maxOffset: this.#records!.readEnd(offset, nowMs) }
   }
 
@@ -244,7 +244,7 @@ export class SharePartition implements PartitionListener {
       counters.readShare.record((nowMs - this.#readSinceMs) / (nowMs - this.#readEndMs))
     }
     this.#readEndMs = nowMs
-    this.#turns.end()
+    this.#fetchQueue.end()
   }
 
   /** Whether a consumer can acquire records now. */
@@ -289,7 +289,7 @@ export class SharePartition implements PartitionListener {
     for (const batch of batches) this.#options.counters.count(batch)
     if (batches.some(({ acknowledgeTypes }) => acknowledgeTypes.includes(ACK_TYPES.unprocessed))) {
       this.#options.probes?.reach('share.records-returned')
-      this.#turns.more()
+      this.#fetchQueue.more()
     }
     if (result === 'done') return null
     const { promise, resolve } = deferred<ErrorName | null>()
@@ -302,7 +302,7 @@ export class SharePartition implements PartitionListener {
   release(memberId: string): void {
     this.#records?.release(memberId, this.#options.settings())
     this.#changed()
-    this.#turns.more()
+    this.#fetchQueue.more()
   }
 
   /**
@@ -390,7 +390,7 @@ export class SharePartition implements PartitionListener {
     const isDone = error !== null || (!this.#isUnsaved && !this.#letters.isWriting)
     if (this.#isLeaving && isDone && this.#ackCallbacks.length === 0) return this.close()
     this.#setExpiry()
-    this.#turns.more()
+    this.#fetchQueue.more()
   }
 
   async #write(records: InFlightRecords): Promise<ErrorName | null> {
@@ -423,7 +423,7 @@ export class SharePartition implements PartitionListener {
       this.#retryMs = Infinity
       this.#expire()
       this.#changed()
-      this.#turns.more()
+      this.#fetchQueue.more()
     })
     this.#expiry = { atMs, timer }
   }
@@ -466,6 +466,6 @@ export class SharePartition implements PartitionListener {
     for (const callback of this.#ackCallbacks) callback(error)
     this.#ackCallbacks = []
     this.#options.onEnded(this)
-    this.#turns.endAll()
+    this.#fetchQueue.endAll()
   }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SessionCapacity } from '../quotas/session-capacity.ts'
-import { partitionsInTurn, ShareSessions } from './share-sessions.ts'
+import { rotatePartitions, ShareSessions } from './share-sessions.ts'
 
 test('limits the number of partitions in share sessions', () => {
   const ended: string[] = []
@@ -37,13 +37,13 @@ test('rotates the partition order with each fetch, even if acknowledgements are 
     const request = { groupId: 'g', memberId: 'a', epoch, added, forgotten: [], closed }
     const session = sessions.fetch(request)
     assert.ok(typeof session !== 'string')
-    first.push(partitionsInTurn(session)[0]!.partition)
+    first.push(rotatePartitions(session)[0]!.partition)
     sessions.acknowledge({ ...request, epoch: epoch + 1 })
   }
   assert.deepEqual(first, [0, 1, 0, 1])
 })
 
-test('every partition gets a turn even if only every nth fetch returns records', () => {
+test('every partition comes first at times, even if only every nth fetch returns records', () => {
   const sessions = new ShareSessions({
     sessionsMax: () => 1,
     capacity: new SessionCapacity(() => 0),
@@ -54,7 +54,7 @@ test('every partition gets a turn even if only every nth fetch returns records',
   for (let period = 1; period <= 32; period++) {
     const session = sessions.fetch({ groupId: 'g', memberId: 'a', epoch: 0, added, forgotten: [], closed })
     assert.ok(typeof session !== 'string')
-    const first: number[] = Array.from({ length: 80 * period }, () => partitionsInTurn(session)[0]!.partition)
+    const first: number[] = Array.from({ length: 80 * period }, () => rotatePartitions(session)[0]!.partition)
     assert.equal(new Set(first.filter((_, index) => index % period === 0)).size, added.length, `period ${period}`)
   }
 })

@@ -29,7 +29,7 @@ export interface ShareSession {
   /** The expected epoch of the next request. */
   epoch: number
   /** The number of fetches so far, which rotates the partition order. */
-  turns: number
+  rotations: number
   /** Removes the listener that ends the session when its connection closes. */
   readonly unlisten: () => void
 }
@@ -114,7 +114,7 @@ export class ShareSessions {
     earlier?.unlisten()
     const end = (): void => this.end(session)
     const unlisten = (): void => closed.removeEventListener('abort', end)
-    const session: ShareSession = { groupId, memberId, partitions, epoch: INITIAL_EPOCH + 1, turns: 0, unlisten }
+    const session: ShareSession = { groupId, memberId, partitions, epoch: INITIAL_EPOCH + 1, rotations: 0, unlisten }
     const group = this.#groups.get(groupId) ?? new Map<string, ShareSession>()
     this.#groups.set(groupId, group.set(memberId, session))
     if (earlier === undefined) this.#count++
@@ -154,14 +154,14 @@ export class ShareSessions {
  * session epoch cannot be used for the rotation: it also increases with each acknowledgement, so successive fetches might all see even
  * epochs.
  */
-export function partitionsInTurn(session: ShareSession): readonly TopicPartitionId[] {
+export function rotatePartitions(session: ShareSession): readonly TopicPartitionId[] {
   const ids = [...session.partitions.values()]
   const count = Math.max(1, ids.length)
   // Under the remote fetch quota, only every nth fetch returns records, so a strictly periodic order could starve partitions. After every
   // second round, the rotation therefore restarts at a pseudorandom partition.
-  const seed = Math.floor(session.turns / (2 * count))
+  const seed = Math.floor(session.rotations / (2 * count))
   const shift = Math.imul(Math.imul(seed, seed), HASH_MULTIPLIER) >>> 16
-  const first = (session.turns++ + shift) % count
+  const first = (session.rotations++ + shift) % count
   return [...ids.slice(first), ...ids.slice(0, first)]
 }
 

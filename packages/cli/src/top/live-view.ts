@@ -136,7 +136,7 @@ class LiveView {
     if (this.#ending.signal.aborted) return
     const waiting = new AbortController()
     const { signal } = waiting
-    const turned = this.#viewChanged.wait({ signal }).then(
+    const changed = this.#viewChanged.wait({ signal }).then(
       () => true,
       () => false,
     )
@@ -144,9 +144,9 @@ class LiveView {
       () => false,
       () => false,
     )
-    const isTurned = await Promise.race([turned, slept])
+    const hasChanged = await Promise.race([changed, slept])
     waiting.abort()
-    if (isTurned && isSamePage(location, this.#screen.location))
+    if (hasChanged && isSamePage(location, this.#screen.location))
       await pause(SCROLLED_MS, { timers, signal: this.#ending.signal })
   }
 

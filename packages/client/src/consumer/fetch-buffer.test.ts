@@ -99,7 +99,7 @@ test('merging within a turn leaves the batches that arrived later to the next tu
   push(buffer, [batch(0, 0), batch(0, 1), batch(1, 0)])
   const first = buffer.shift()!
   push(buffer, [batch(0, 2)])
-  assert.deepEqual(buffer.takeMore(first, 500, { isWithinTurn: true }).map(nameOf), ['0:1'])
+  assert.deepEqual(buffer.takeMore(first, 500, { isWithinVisit: true }).map(nameOf), ['0:1'])
   buffer.release(first.position!)
   assert.deepEqual(drain(buffer), ['1:0', '0:2'])
 })

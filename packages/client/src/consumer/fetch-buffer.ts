@@ -45,15 +45,15 @@ export class FetchBuffer {
   }
 
   /**
-   * Takes the next batch, and locks its partition until `release`. Partitions are served round-robin, and a partition's turn covers the
-   * batches that were buffered when the turn began.
+   * Takes the next batch, and locks its partition until `release`. Partitions are served round-robin, and one visit to a partition covers
+   * the batches that were buffered when the visit began.
    */
   shift(): FetchedBatch | undefined {
     const queue = this.#ready.shift()
     if (queue === undefined) return undefined
     queue.isOffered = false
     queue.isTaken = true
-    if (queue.turnLeft === 0) queue.turnLeft = queue.length
+    if (queue.batchesLeftInVisit === 0) queue.batchesLeftInVisit = queue.length
     return this.#takeFrom(queue)
   }
 
@@ -64,7 +64,7 @@ export class FetchBuffer {
   takeMore(
     batch: FetchedBatch,
     recordsMax: number,
-    { bytesMax = JOINED_BYTES_MAX, isWithinTurn = false } = {},
+    { bytesMax = JOINED_BYTES_MAX, isWithinVisit = false } = {},
   ): FetchedBatch[] {
     const more: FetchedBatch[] = []
     const queue = this.#queueOf(batch)
@@ -72,7 +72,7 @@ export class FetchBuffer {
     let leftBytes = bytesMax - batch.sizeBytes
     let { nextOffset } = batch
     for (let one = queue?.first; one !== undefined; one = queue?.first) {
-      if (isWithinTurn && queue!.turnLeft <= 0) break
+      if (isWithinVisit && queue!.batchesLeftInVisit <= 0) break
       leftRecords -= one.recordCount
       leftBytes -= one.sizeBytes
       if (leftRecords < 0 || leftBytes < 0 || one.topicId !== batch.topicId || one.fromOffset < nextOffset) break
@@ -90,7 +90,7 @@ export class FetchBuffer {
     const queue = this.#queueOf(batch)
     if (queue === undefined) return
     queue.putBack(batch)
-    queue.turnLeft = hasFailed ? 0 : queue.turnLeft + 1
+    queue.batchesLeftInVisit = hasFailed ? 0 : queue.batchesLeftInVisit + 1
     this.#bytes += batch.sizeBytes
   }
 
@@ -132,7 +132,7 @@ export class FetchBuffer {
     const queue = this.#queues.get(position)
     if (queue === undefined) return
     this.#bytes -= queue.clear()
-    queue.turnLeft = 0
+    queue.batchesLeftInVisit = 0
     this.#withdraw(queue)
   }
 
@@ -154,7 +154,7 @@ export class FetchBuffer {
 
   #takeFrom(queue: BufferedPartition): FetchedBatch {
     const batch = queue.shift()
-    queue.turnLeft--
+    queue.batchesLeftInVisit--
     this.#bytes -= batch.sizeBytes
     return batch
   }
@@ -162,7 +162,7 @@ export class FetchBuffer {
   #offer(queue: BufferedPartition): void {
     if (queue.isTaken || queue.isOffered || queue.position.isPaused || queue.length === 0) return
     queue.isOffered = true
-    if (queue.turnLeft > 0) this.#ready.unshift(queue)
+    if (queue.batchesLeftInVisit > 0) this.#ready.unshift(queue)
     else this.#ready.push(queue)
   }
 
@@ -179,8 +179,8 @@ class BufferedPartition {
   isTaken = false
   /** Whether this queue is in the list of ready queues. */
   isOffered = false
-  /** The number of batches that the reader may still take before it moves on to the next partition. 0 between turns. */
-  turnLeft = 0
+  /** The number of batches that the reader may still take before it moves on to the next partition. 0 between visits. */
+  batchesLeftInVisit = 0
   /**
    * The queued batches. Slots before `#at` are set to null once their batches are taken, because a batch retains the whole fetch response,
    * and the queue of a lagging reader may never become empty.

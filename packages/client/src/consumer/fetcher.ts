@@ -168,7 +168,7 @@ export class Fetcher {
   }
 
   /** Merges the batch with already fetched batches of the same partition, up to `recordsMax` records in total. Does not wait. */
-  join(batch: FetchedBatch, recordsMax: number, limits?: { bytesMax?: number; isWithinTurn?: boolean }): FetchedBatch {
+  join(batch: FetchedBatch, recordsMax: number, limits?: { bytesMax?: number; isWithinVisit?: boolean }): FetchedBatch {
     const more = this.#buffer.takeMore(batch, recordsMax - batch.recordCount, limits)
     if (more.length === 0) return batch
     this.#fetch()
@@ -189,7 +189,10 @@ export class Fetcher {
     else this.#fetch()
   }
 
-  /** Returns a batch, or its unprocessed remainder, to the buffer. It is delivered after `release`: next or, if it `hasFailed`, after the other partitions' turns. */
+  /**
+   * Returns a batch, or its unprocessed remainder, to the buffer. It is delivered after `release`: next or, if it `hasFailed`, after the
+   * other partitions.
+   */
   putBack(rest: FetchedBatch, { hasFailed = false } = {}): void {
     if (this.#disposing.signal.aborted) return
     this.#buffer.putBack(rest, { hasFailed })

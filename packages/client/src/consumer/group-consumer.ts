@@ -195,7 +195,7 @@ export class GroupConsumer {
       })
     const size = new BatchSize({ quickMs: QUICK_RECORDS_MS })
     await this.#process(options, {
-      merging: () => ({ recordsMax: size.recordsMax, isWithinTurn: true }),
+      merging: () => ({ recordsMax: size.recordsMax, isWithinVisit: true }),
       process: async (delivery, handlers) => {
         const { session } = this.#member
         const beganMs = session.checkedMs
@@ -417,7 +417,7 @@ export class GroupConsumer {
       retries,
       timers: this.#client.ports.timers,
       isAutoCommitted: this.#joining.options.autoCommit !== false,
-      turn: () => member.share.next(),
+      yieldIfDue: () => member.share.next(),
     })
     deliveries.beginReading({ concurrency, callsHandlers: true, isKeyed })
     const workers = new Workers({

@@ -20,20 +20,20 @@ type Step = IteratorResult<ConsumerRecord, void>
 export class RecordIterator implements AsyncGenerator<ConsumerRecord, void, void> {
   readonly #sources: AsyncGenerator<RecordSource, void, void>
   /** Yields to the event loop between records when necessary. Returns null if the application may continue immediately. */
-  readonly #turn: () => Promise<void> | null
+  readonly #yieldIfDue: () => Promise<void> | null
   #source: RecordSource | null = null
   /** The most recent call that could not complete synchronously. Later calls wait for it. */
   #waiting: Promise<Step> | null = null
 
-  constructor(sources: AsyncGenerator<RecordSource, void, void>, turn: () => Promise<void> | null) {
+  constructor(sources: AsyncGenerator<RecordSource, void, void>, yieldIfDue: () => Promise<void> | null) {
     this.#sources = sources
-    this.#turn = turn
+    this.#yieldIfDue = yieldIfDue
   }
 
   next(): Promise<Step> {
     if (this.#waiting !== null || this.#source === null)
       return this.#serialized(async () => await this.#nextOfSources())
-    const turn = this.#turn()
+    const turn = this.#yieldIfDue()
     if (turn !== null) {
       this.#source.confirm?.()
       return this.#serialized(async () => {

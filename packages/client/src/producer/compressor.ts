@@ -22,13 +22,13 @@ const POOL_BYTES_MIN = 32 * 1024
 const BATCHES_MAX = 2
 
 export function compressInThreads(codec: Compression, level: number | undefined): Compress {
-  const turns = new Semaphore({ permitsMax: BATCHES_MAX })
+  const permits = new Semaphore({ permitsMax: BATCHES_MAX })
   const compressLarge = async (records: Buffer): Promise<readonly Buffer[]> => {
-    await turns.acquire()
+    await permits.acquire()
     try {
       return await compressInPool(codec, records, level)
     } finally {
-      turns.release()
+      permits.release()
     }
   }
   return (records) =>

@@ -30,12 +30,12 @@ export interface TransactionsOptions {
 export class Transactions {
   readonly #options: TransactionsOptions
   readonly #inFunction = new CallScope()
-  #turn: Promise<unknown>
+  #lastQueued: Promise<unknown>
   #waitingCount = 0
 
   constructor(options: TransactionsOptions) {
     this.#options = options
-    this.#turn = this.#prepare()
+    this.#lastQueued = this.#prepare()
   }
 
   async run<T>(act: (transaction: Transaction) => T | Promise<T>): Promise<T> {
@@ -51,11 +51,11 @@ export class Transactions {
       )
     }
     this.#waitingCount++
-    const mine = this.#turn.then(async () => {
+    const mine = this.#lastQueued.then(async () => {
       this.#waitingCount--
       return await this.#run(act)
     })
-    this.#turn = mine.then(
+    this.#lastQueued = mine.then(
       () => {},
       async () => await this.#prepare(),
     )

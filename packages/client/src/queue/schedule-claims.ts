@@ -9,7 +9,7 @@
  * A call of `schedule` with another definition becomes the owner, with a higher rank. The processes of the replaced definition stand by,
  * because the new one may be rolled back without restarting them. Now and then they name themselves as the contender. A process of the
  * owner answers with a claim without a contender. If none does, the contender becomes the owner, but keeps its rank. It therefore yields
- * as soon as the newer definition is back, and two definitions never take turns.
+ * as soon as the newer definition is back, and two definitions never alternate.
  */
 import { isLegacyTimeOf } from '../legacy/schedule-time.ts'
 import { dueSlots, type NextSlot } from './slots.ts'

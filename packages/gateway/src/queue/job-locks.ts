@@ -59,7 +59,7 @@ export class JobLocks {
   readonly #acknowledgeLanes: readonly Lane[]
   /** Whether the brokers are known to be Ottla brokers, which support multiple share sessions per connection. */
   #isOttla = false
-  #turn = 0
+  #rotation = 0
 
   constructor(client: Client) {
     this.#client = client
@@ -114,7 +114,7 @@ export class JobLocks {
     // A broker that has left the cluster has lost its locks.
     if (!this.#client.connections.brokers.has(receipt.nodeId)) throw new ProtocolError('SHARE_SESSION_NOT_FOUND')
     if (type !== 'renew') {
-      const lane = this.#acknowledgeLanes[this.#turn++ % ACKNOWLEDGE_LANES]!
+      const lane = this.#acknowledgeLanes[this.#rotation++ % ACKNOWLEDGE_LANES]!
       await this.#send(session, { lane, epoch: FINAL_EPOCH, acknowledged })
       this.#exclusiveLanes.close(receipt.memberId)
       return 0

@@ -46,7 +46,7 @@ export class JobSource implements AsyncDisposable {
   readonly #waiters = new Set<AbortController>()
   /** The ids of members whose session holds no job, by leader. The ids are reused so that empty polls do not accumulate sessions. */
   readonly #idleMembers = new Map<number, string[]>()
-  #turn = 0
+  #rotation = 0
 
   /** Creates the queue if necessary. Rejects with ProtocolError, for example if an ACL is missing. */
   static async open(client: Client, { queue, locks }: { queue: string; locks: JobLocks }): Promise<JobSource> {
@@ -93,10 +93,10 @@ export class JobSource implements AsyncDisposable {
 
   async #wait(acquisition: Acquisition, deadlineMs: number): Promise<void> {
     const { timers } = this.#client.ports
-    const myTurn = new AbortController()
-    this.#waiters.add(myTurn)
+    const wakeUp = new AbortController()
+    this.#waiters.add(wakeUp)
     try {
-      const signal = AbortSignal.any([acquisition.signal, myTurn.signal])
+      const signal = AbortSignal.any([acquisition.signal, wakeUp.signal])
       if (this.#waiters.size > 1) await timers.sleep(deadlineMs - this.#nowMs, { signal }).catch(() => {})
       while (this.#isWaiting(acquisition, deadlineMs)) {
         const waitMs = Math.ceil(Math.min(POLL_MS, deadlineMs - this.#nowMs))
@@ -106,7 +106,7 @@ export class JobSource implements AsyncDisposable {
         await this.#sweep(acquisition)
       }
     } finally {
-      this.#waiters.delete(myTurn)
+      this.#waiters.delete(wakeUp)
       this.#waiters.values().next().value?.abort()
     }
   }
@@ -171,7 +171,7 @@ export class JobSource implements AsyncDisposable {
         nodeId,
         partitions: led.map(({ partition }) => partition),
       }))
-      return rotated(leaders, this.#turn++)
+      return rotated(leaders, this.#rotation++)
     } catch (error) {
       this.#failed(acquisition, error)
       return []
@@ -185,7 +185,7 @@ export class JobSource implements AsyncDisposable {
   }
 }
 
-function rotated<T>(items: readonly T[], turn: number): T[] {
-  const first = turn % Math.max(1, items.length)
+function rotated<T>(items: readonly T[], rotation: number): T[] {
+  const first = rotation % Math.max(1, items.length)
   return [...items.slice(first), ...items.slice(0, first)]
 }

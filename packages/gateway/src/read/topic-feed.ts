@@ -76,7 +76,7 @@ export class TopicFeed {
   readonly #loops = new Map<string, { isRequested: boolean }>()
   #tailLane: { readonly client: Client; readonly lane: Lane } | null = null
   #metadataMs: number | null = null
-  #turn = 0
+  #rotation = 0
 
   constructor(topic: TopicMetadata, parts: FeedParts) {
     this.topic = topic
@@ -185,7 +185,7 @@ export class TopicFeed {
       if (offset !== null) positions.push({ partition, offset })
       if (loop === 'history' && requested.size > 0) this.#run(loop, leaderId)
     }
-    const first = this.#turn++ % Math.max(1, positions.length)
+    const first = this.#rotation++ % Math.max(1, positions.length)
     return [...positions.slice(first), ...positions.slice(0, first)]
   }
 

@@ -40,7 +40,7 @@ export class TopicReader implements Subscriber {
   /** The time of the last authorization check. The first check runs just before the reader is created. */
   #authorizedMs: number
   /** The partition at which the next pass starts, so that a busy partition cannot starve the others. */
-  #turn = 0
+  #rotation = 0
 
   constructor(feed: TopicFeed, options: ReaderOptions) {
     const { client, signal } = options
@@ -115,7 +115,7 @@ export class TopicReader implements Subscriber {
     if (this.#failure !== null) throw this.#failure.error
     let hasMoved = false
     for (let left = this.#offsets.length; left > 0; left--) {
-      const partition = this.#turn++ % this.#offsets.length
+      const partition = this.#rotation++ % this.#offsets.length
       const before = this.#offsets[partition]
       const wantsMore = this.#drainPartition(partition, take)
       hasMoved ||= this.#offsets[partition] !== before

@@ -6,8 +6,8 @@ import { type ErrorName, errorCode } from '@ottla/protocol'
 import { partitionForKey } from '@ottla/protocol/records'
 import type { ICustomPartitioner, PartitionMetadata } from '../../types/index.js'
 
-/** The number of values that a topic's first turn is chosen from, so that producers do not all start with the same partition. */
-const FIRST_TURNS = 2 ** 20
+/** The number of values that a topic's counter starts from, so that producers do not all start with the same partition. */
+const COUNTER_STARTS = 2 ** 20
 
 const DefaultPartitioner = partitionerWith(partitionForKey)
 
@@ -17,17 +17,17 @@ export const Partitioners = {
   LegacyPartitioner: partitionerWith(legacyPartitionForKey),
 }
 
-/** Messages without a key go to the partitions in turn, and skip those that have no leader. */
+/** Messages without a key go to the partitions round-robin, and skip those that have no leader. */
 function partitionerWith(byKey: (key: Buffer, partitionCount: number) => number): ICustomPartitioner {
   return () => {
-    const turns = new Map<string, number>()
+    const counters = new Map<string, number>()
     return ({ topic, partitionMetadata: all, message: { partition, key } }) => {
       if (partition != null) return partition
       if (key != null) return byKey(Buffer.isBuffer(key) ? key : Buffer.from(String(key)), all.length)
-      let turn = (turns.get(topic) ?? systemRandom.below(FIRST_TURNS)) + 1
-      for (let left = all.length; left > 0 && all[turn % all.length]!.leader < 0; left--) turn++
-      turns.set(topic, turn)
-      return all[turn % all.length]!.partitionId
+      let counter = (counters.get(topic) ?? systemRandom.below(COUNTER_STARTS)) + 1
+      for (let left = all.length; left > 0 && all[counter % all.length]!.leader < 0; left--) counter++
+      counters.set(topic, counter)
+      return all[counter % all.length]!.partitionId
     }
   }
 }

@@ -82,16 +82,16 @@ export class Sends {
     all: readonly TopicMessages[],
     { client, write }: { client: Client; write: (topics: readonly TopicMetadata[]) => Promise<Result> },
   ): Promise<Result> {
-    const turn = deferred<void>()
+    const queued = deferred<void>()
     const earlier = all.map(({ topic }) => this.#waiting.get(topic))
-    for (const { topic } of all) this.#waiting.set(topic, turn.promise)
+    for (const { topic } of all) this.#waiting.set(topic, queued.promise)
     const found = Promise.all(all.map((one) => knownTopic(client, one) ?? this.#lookUp(client, one.topic)))
     await Promise.allSettled([found, ...earlier])
     try {
       return write(await found)
     } finally {
-      for (const { topic } of all) if (this.#waiting.get(topic) === turn.promise) this.#waiting.delete(topic)
-      turn.resolve()
+      for (const { topic } of all) if (this.#waiting.get(topic) === queued.promise) this.#waiting.delete(topic)
+      queued.resolve()
     }
   }
 

@@ -139,7 +139,7 @@ export class PostgresStore implements MetadataStore {
     let reason = 'no response yet'
     const notice = timers.after(RETRY_MS_MAX, () =>
       logger.warn(
-        `PostgreSQL is not available yet, and the broker waits up to ${retryMsMax} ms. Unless the database is waking, check metadata.store`,
+        `PostgreSQL is not available yet, and the broker waits up to ${retryMsMax} ms. Unless the database is starting or resuming, check metadata.store`,
         {
           event: 'postgres.waiting',
           reason,
@@ -269,7 +269,7 @@ export class PostgresStore implements MetadataStore {
   #moved(from: Server, to: Server): void {
     const isOther = from.lineage !== to.lineage
     this.#options.logger.warn(
-      `PostgreSQL at ${this.#channel.address} ${isOther ? 'is' : 'has restarted, or is'} another server than before, and all connections move to it. If you have not expected this, check where metadata.store leads`,
+      `PostgreSQL at ${this.#channel.address} ${isOther ? 'is' : 'has restarted, or is'} a different server; moving all connections to it. If this is unexpected, check what the host in metadata.store resolves to`,
       { event: 'postgres.server-changed', from: from.lineage, to: to.lineage },
     )
     // What a process on hold has seen on a clone is no loss, and must not restart the brokers that have stayed on the original.
@@ -339,7 +339,7 @@ export class PostgresStore implements MetadataStore {
         if (!(error instanceof StoreUnavailable)) throw error
         if (reason !== error.message)
           logger.warn(
-            'Cannot read metadata changes from PostgreSQL; retrying. Leaders keep serving, but nothing can change. Check the database',
+            'Cannot read metadata changes from PostgreSQL; retrying. Leaders keep serving, but the metadata cannot change. Check the database',
             { event: 'postgres.watch-lost', reason: error.message },
           )
         reason = error.message

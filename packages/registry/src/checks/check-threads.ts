@@ -35,7 +35,7 @@ function isQuick({ kind, source: { text, references } }: Check): boolean {
 
 class CheckThread {
   readonly #ports: Ports
-  readonly #turn = new Semaphore({ permitsMax: 1 })
+  readonly #mutex = new Semaphore({ permitsMax: 1 })
   #waiting = 0
   #thread: BackgroundThread | null = null
   /** Resolves with the next message from the thread. */
@@ -54,7 +54,7 @@ class CheckThread {
       )
     }
     this.#waiting++
-    await this.#turn.acquire()
+    await this.#mutex.acquire()
     this.#idle?.cancel()
     try {
       signal.throwIfAborted()
@@ -62,7 +62,7 @@ class CheckThread {
     } finally {
       this.#idle = this.#ports.timers.after(IDLE_MS_MAX, () => this.#stop())
       this.#waiting--
-      this.#turn.release()
+      this.#mutex.release()
     }
   }
 

@@ -3,7 +3,7 @@ import type { Client } from '@ottla/client'
 import { RegistryError } from '../errors.ts'
 import type { Operation, Permissions } from '../permissions.ts'
 import type { Checking } from '../rules/candidate.ts'
-import { namesakesOf, type Visibility } from '../rules/lookups.ts'
+import { sameNameSubjects, type Visibility } from '../rules/lookups.ts'
 import { sourceOf } from '../rules/references.ts'
 import { resolveAlias } from '../rules/settings.ts'
 import { INT32_MAX, type StoredSchema } from '../store/records.ts'
@@ -47,6 +47,7 @@ export interface CallOptions {
   readonly checking: Checking
 }
 
+/** One request to the registry. It parses the parameters, authorizes the subject, and formats schemas for the response. */
 export class Call {
   readonly params: CallOptions['params']
   readonly query: URLSearchParams
@@ -79,7 +80,7 @@ export class Call {
     return qualify(this.params['subject'] ?? '', this.context)
   }
 
-  /** Whether the request leaves the context of the subject open. */
+  /** Whether neither the path nor the subject names a context. */
   lacksContext(subject: string): boolean {
     return this.params['context'] === undefined && !subject.startsWith(':.')
   }
@@ -100,10 +101,10 @@ export class Call {
     return this.flag('deleted') ? 'all' : 'live'
   }
 
-  /** Returns the subject prefix of a listing. `absent` is the default if the request specifies neither a prefix nor a context. */
-  subjectPrefix(absent: string): string {
+  /** Returns the subject prefix of a listing. `fallback` applies if the request specifies neither a prefix nor a context. */
+  subjectPrefix(fallback: string): string {
     const prefix = this.query.get('subjectPrefix')
-    if (prefix === null) return this.params['context'] === undefined ? absent : scopeOfContext(this.context)
+    if (prefix === null) return this.params['context'] === undefined ? fallback : scopeOfContext(this.context)
     return prefix.startsWith(ALL_CONTEXTS) ? prefix : qualify(prefix, this.context)
   }
 
@@ -125,7 +126,7 @@ export class Call {
   }
 
   /** Reads the current state, resolves an alias in the path, and authorizes the operation on the resulting subject. */
-  async open(operation: Operation): Promise<{ state: RegistryState; subject: string }> {
+  async authorizedSubject(operation: Operation): Promise<{ state: RegistryState; subject: string }> {
     const state = await this.store.read()
     const subject = resolveAlias(state, this.scope)
     await this.permissions.require(operation, subject)
@@ -133,15 +134,16 @@ export class Call {
   }
 
   /**
-   * Like `open`, for a lookup. If the request names no context and the default context lacks the subject, the result has the subjects of
-   * that name that the caller may read in other contexts. Never returns an empty list.
+   * Like `authorizedSubject`, for a lookup. If the request names no context and the default context lacks the subject, the result has the
+   * subjects of that name that the caller may read in other contexts. Never returns an empty list.
    */
-  async openAnyContext(): Promise<{ state: RegistryState; subjects: string[] }> {
+  async authorizedSubjectsInAnyContext(): Promise<{ state: RegistryState; subjects: string[] }> {
     const state = await this.store.read()
     const subject = resolveAlias(state, this.scope)
-    // Confluent's registry also searches on if the subject only lacks the version. Consumers would then resolve its id in the wrong context.
+    // Confluent's registry also searches the other contexts if the subject only lacks the version. Consumers would then resolve its id in
+    // the wrong context.
     const searches = this.lacksContext(this.params['subject'] ?? '') && state.versionsOf(subject).length === 0
-    const subjects = searches ? await this.permissions.readable(namesakesOf(state, subject, this.visibility)) : []
+    const subjects = searches ? await this.permissions.readable(sameNameSubjects(state, subject, this.visibility)) : []
     if (subjects.length > 0) return { state, subjects }
     await this.permissions.require('describe', subject)
     return { state, subjects: [subject] }
@@ -152,7 +154,7 @@ export class Call {
   }
 
   /** The fields of a schema in a response. The text is in the requested `format`. */
-  async showSchema(state: RegistryState, { schema, context }: { schema: StoredSchema; context: string }) {
+  async schemaResponse(state: RegistryState, { schema, context }: { schema: StoredSchema; context: string }) {
     if (this.query.get('findTags'))
       throw new RegistryError('BAD_REQUEST', 'The query parameter findTags is not supported')
     const { guid, type, metadata, ruleSet } = schema
@@ -173,8 +175,8 @@ export class Call {
     }
   }
 
-  async showVersion(state: RegistryState, { subject, version, schema, isDeleted, timestampMs }: Version) {
-    const fields = await this.showSchema(state, { schema, context: contextOf(subject) })
+  async versionResponse(state: RegistryState, { subject, version, schema, isDeleted, timestampMs }: Version) {
+    const fields = await this.schemaResponse(state, { schema, context: contextOf(subject) })
     return { subject, version, id: schema.id, ...fields, ts: timestampMs, ...(isDeleted && { deleted: true }) }
   }
 

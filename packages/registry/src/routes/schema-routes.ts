@@ -53,7 +53,7 @@ export const SCHEMA_ROUTES: readonly Route[] = [
         .filter(({ schema }) => !ruleType || rulesOf(schema.ruleSet).some((rule) => rule['type'] === ruleType))
       let length = 0
       return await Array.fromAsync(call.page(versions, PAGE_SCHEMAS_MAX), async (version) => {
-        const shown = { ...(await call.showVersion(state, version)), aliases: aliases.get(version.subject) }
+        const shown = { ...(await call.versionResponse(state, version)), aliases: aliases.get(version.subject) }
         length += JSON.stringify(shown).length
         if (length <= PAGE_LENGTH_MAX) return shown
         throw new RegistryError(
@@ -156,7 +156,7 @@ async function showFound(call: Call, { state, candidates: [first, ...others] }: 
   const { context } = first!
   const isAmbiguous = others.some((other) => !decodesAlike(state, first!, other))
   return {
-    ...(await call.showSchema(state, first!)),
+    ...(await call.schemaResponse(state, first!)),
     ...(context !== DEFAULT_CONTEXT && { context }),
     ...(isAmbiguous && { ambiguous: true }),
   }

@@ -27,12 +27,12 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     about:
       'Registers a schema, and returns its id and version. If the subject already has the schema, nothing is written, unless `version` is -1 and the schema is not the latest. `force` lets an import make its id ambiguous between contexts.',
     async handle(call) {
-      const { state, subject } = await call.open('write')
+      const { state, subject } = await call.authorizedSubject('write')
       const submission = await submissionOf(call, subject)
       const registered = await call.change((current, idGap) => submission.register(current, idGap))
       const current = call.store.cached ?? state
       const timestampMs = current.version(subject, registered.version)?.timestampMs
-      return await call.showVersion(current, { ...registered, timestampMs })
+      return await call.versionResponse(current, { ...registered, timestampMs })
     },
   },
   {
@@ -42,9 +42,9 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     query: ['normalize', 'format', 'deleted'],
     about: 'Returns the version of the subject that has the schema in the body.',
     async handle(call) {
-      const { state, subjects } = await call.openAnyContext()
+      const { state, subjects } = await call.authorizedSubjectsInAnyContext()
       const lookUp = async (subject: string) => (await submissionOf(call, subject)).lookUp(state, call.visibility)
-      return await call.showVersion(state, await firstFound(subjects, lookUp))
+      return await call.versionResponse(state, await firstFound(subjects, lookUp))
     },
   },
   {
@@ -53,7 +53,7 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     query: ['deleted', 'deletedOnly', 'deletedAsNegative', 'offset', 'limit'],
     about: 'Lists the version numbers of a subject.',
     async handle(call) {
-      const { state, subject } = await call.open('describe')
+      const { state, subject } = await call.authorizedSubject('describe')
       const versions = requireVersions(state, subject, call.visibility)
       if (!call.flag('deletedAsNegative')) return call.page(versions).map(({ version }) => version)
       return call.page(state.versionsOf(subject)).map(({ version, isDeleted }) => (isDeleted ? -version : version))
@@ -64,14 +64,14 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     path: '/subjects/:subject/versions/:version',
     query: ['format', 'referenceFormat', 'deleted'],
     about: 'Returns a version, by its number or as `latest`.',
-    handle: async (call) => await call.showVersion(...(await requestedVersion(call))),
+    handle: async (call) => await call.versionResponse(...(await requestedVersion(call))),
   },
   {
     method: 'GET',
     path: '/subjects/:subject/versions/:version/schema',
     query: ['format', 'deleted'],
     about: 'Returns only the text of a version.',
-    handle: async (call) => new PlainText((await call.showVersion(...(await requestedVersion(call)))).schema),
+    handle: async (call) => new PlainText((await call.versionResponse(...(await requestedVersion(call)))).schema),
   },
   {
     method: 'GET',
@@ -91,13 +91,13 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     query: ['key', 'value', 'format', 'deleted'],
     about: 'Returns the latest version whose metadata has all given properties.',
     async handle(call) {
-      const { state, subject } = await call.open('describe')
+      const { state, subject } = await call.authorizedSubject('describe')
       const [keys, values] = [call.query.getAll('key'), call.query.getAll('value')]
       const found = requireVersions(state, subject, call.visibility).findLast(({ schema: { metadata } }) =>
         keys.every((key, index) => metadata?.properties?.[key] === (values[index] ?? '')),
       )
       if (found === undefined) throw new RegistryError('SCHEMA_NOT_FOUND', 'No version has these metadata properties')
-      return await call.showVersion(state, found)
+      return await call.versionResponse(state, found)
     },
   },
   {
@@ -107,7 +107,7 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     about:
       'Deletes all versions of a subject, and returns their numbers. A permanent delete also removes its config and mode.',
     async handle(call) {
-      const { subject } = await call.open('delete')
+      const { subject } = await call.authorizedSubject('delete')
       return await call.change((state) => deleteSubject(state, { subject, isPermanent: call.flag('permanent') }))
     },
   },
@@ -118,7 +118,7 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     about: 'Deletes a version, and returns its number.',
     async handle(call) {
       const { version } = call
-      const { subject } = await call.open('delete')
+      const { subject } = await call.authorizedSubject('delete')
       return await call.change((state) =>
         deleteVersion(state, { subject, version, isPermanent: call.flag('permanent') }),
       )
@@ -131,7 +131,7 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     query: ['verbose', 'normalize'],
     about: 'Tests a schema against the versions that a registration would be checked against.',
     async handle(call) {
-      const { state, subject } = await call.open('describe')
+      const { state, subject } = await call.authorizedSubject('describe')
       return await testCompatibility(call, { state, subject, version: undefined })
     },
   },
@@ -143,7 +143,7 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     about:
       'Tests a schema against one version. Any valid schema is compatible with `latest` of a subject without versions.',
     async handle(call) {
-      const { state, subject } = await call.open('describe')
+      const { state, subject } = await call.authorizedSubject('describe')
       const version = findVersion(state, { subject, version: call.version, visibility: 'live' })
       if (version === undefined && call.version !== 'latest') throw versionNotFound(call.version)
       return await testCompatibility(call, { state, subject, version })
@@ -162,7 +162,7 @@ async function submissionOf(call: Call, subject: string): Promise<Submission> {
 
 async function requestedVersion(call: Call, visibility = call.visibility): Promise<[RegistryState, Version]> {
   const { version } = call
-  const { state, subjects } = await call.openAnyContext()
+  const { state, subjects } = await call.authorizedSubjectsInAnyContext()
   return [state, await firstFound(subjects, async (subject) => requireVersion(state, { subject, version, visibility }))]
 }
 

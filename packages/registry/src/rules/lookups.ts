@@ -72,7 +72,7 @@ export function hasPrefix(prefix: string): (subject: string) => boolean {
 }
 
 /** Returns the subjects with this unqualified name in the other contexts, ordered by context. */
-export function namesakesOf(state: RegistryState, name: string, visibility: Visibility): string[] {
+export function sameNameSubjects(state: RegistryState, name: string, visibility: Visibility): string[] {
   const contexts = [...state.contexts()].filter((context) => context !== DEFAULT_CONTEXT).sort()
   const subjects = contexts.map((context) => joinSubject({ context, name }))
   return subjects.filter((subject) => visibleVersions(state, subject, visibility).length > 0)

@@ -82,7 +82,7 @@ class ConflictError extends Error {
 export class RegistryStore implements AsyncDisposable {
   readonly #options: StoreOptions
   readonly #reader: RegistryReader
-  readonly #turn = new Semaphore({ permitsMax: 1 })
+  readonly #mutex = new Semaphore({ permitsMax: 1 })
   #waiting = 0
   /** Non-null while this process acts as the writer. The producer may have been fenced since. */
   #producer: Producer | null = null
@@ -123,14 +123,14 @@ export class RegistryStore implements AsyncDisposable {
       throw new RegistryError('TOO_MANY_REQUESTS', `${WAITING_CHANGES_MAX} changes are already queued. Retry later`)
     }
     this.#waiting++
-    await this.#turn.acquire()
+    await this.#mutex.acquire()
     try {
       await options.beforeWrite?.()
       return await this.#write(decide, options)
     } finally {
       this.#sent = null
       this.#waiting--
-      this.#turn.release()
+      this.#mutex.release()
     }
   }
 

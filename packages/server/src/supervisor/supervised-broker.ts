@@ -171,7 +171,7 @@ export class SupervisedBroker implements AsyncDisposable {
       const pauseMs = isSteady ? 0 : exponentialBackoffMs(failures, { firstMs: PAUSE_MS_MIN, maxMs: PAUSE_MS_MAX })
       // The logger begins the message with the cause.
       const message = isInstallationReplaced()
-        ? 'A broker process has exited, and stays down until then. Stop "ottla start" or its service, and start it again'
+        ? 'A broker process has exited, and cannot be restarted automatically. Stop "ottla start" or its service, and start it again'
         : 'Broker process exited; restarting it'
       logger.error(message, {
         event: 'supervisor.broker-exited',

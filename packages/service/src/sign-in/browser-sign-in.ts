@@ -355,7 +355,7 @@ export class BrowserSignIn {
     const count = ++this.#warnings.count
     if (count === WARNINGS_PER_MINUTE_MAX + 1)
       this.#logger.warn(
-        'Too many sign-ins to the console fail, so no more are logged in this minute. Check the addresses and reasons of the earlier ones',
+        'Too many sign-ins to the console have failed; suppressing these warnings for the rest of the minute. Check the addresses and reasons of the earlier ones',
         { event: 'service.sign-in-failures-omitted' },
       )
     return count <= WARNINGS_PER_MINUTE_MAX

@@ -33,15 +33,15 @@ export const KAFKAJS_BUGS: readonly PlantedBug[] = [
   {
     name: 'kafkajs-failing-partition-keeps-turn',
     focus,
-    what: 'A partition whose handler has failed is retried, or crashes the consumer, before the other partitions get a turn',
+    what: 'A partition whose handler has failed is retried, or crashes the consumer, before the other partitions deliver a batch',
     edits: [
       {
         file: `${ADAPTER}/consumer/generation.ts`,
         from: 'if (failure !== null) this.#backOff(',
         to: 'if (failure !== null) await this.#backOff(',
       },
-      { file: `${ADAPTER}/consumer/generation.ts`, from: 'await this.#giveTurns(', to: 'void (' },
-      { file: `${ADAPTER}/consumer/generation.ts`, from: 'this.#turnsOf(a) - this.#turnsOf(b)', to: '0' },
+      { file: `${ADAPTER}/consumer/generation.ts`, from: 'await this.#deliverOneBatchEach(', to: 'void (' },
+      { file: `${ADAPTER}/consumer/generation.ts`, from: 'this.#batchCountOf(a) - this.#batchCountOf(b)', to: '0' },
     ],
   },
   {

@@ -27,22 +27,22 @@ interface Slot<Job> {
   readonly id: string | null
   nextOfKey: Slot<Job> | null
   /** Null if results are unordered. */
-  readonly turn: Turn | null
+  readonly position: OutputPosition | null
 }
 
 /** A position in the output order. `act` is null until the result is known. */
-interface Turn {
+interface OutputPosition {
   act: (() => void) | null
-  next: Turn | null
-  /** Whether the turn only forwards a watermark. */
+  next: OutputPosition | null
+  /** Whether the position only forwards a watermark. */
   readonly isWatermark: boolean
 }
 
 export class Calls<Job, Result> {
   readonly #scope: Scope
   readonly #options: CallOptions<Job, Result>
-  #first: Turn | null = null
-  #last: Turn | null = null
+  #first: OutputPosition | null = null
+  #last: OutputPosition | null = null
   /** The calls that are ready to run as soon as the `concurrency` limit allows. */
   readonly #ready: Slot<Job>[] = []
   readonly #chains = new Map<string, { last: Slot<Job>; length: number }>()
@@ -98,16 +98,16 @@ export class Calls<Job, Result> {
     return this.#options.call(job)
   }
 
-  #append(turn: Turn): void {
-    if (this.#first === null) this.#first = turn
-    else this.#last!.next = turn
-    this.#last = turn
+  #append(position: OutputPosition): void {
+    if (this.#first === null) this.#first = position
+    else this.#last!.next = position
+    this.#last = position
   }
 
   #enqueue(job: Job): { slot: Slot<Job>; isFirstOfKey: boolean } {
-    const turn = this.#options.isUnordered === true ? null : { act: null, next: null, isWatermark: false }
-    const slot: Slot<Job> = { job, id: this.#options.idOf(job), nextOfKey: null, turn }
-    if (turn !== null) this.#append(turn)
+    const position = this.#options.isUnordered === true ? null : { act: null, next: null, isWatermark: false }
+    const slot: Slot<Job> = { job, id: this.#options.idOf(job), nextOfKey: null, position }
+    if (position !== null) this.#append(position)
     this.#unfinishedCount++
     this.#queuedCount++
     this.#scope.busy.add(this)
@@ -169,8 +169,8 @@ export class Calls<Job, Result> {
       this.#scope.current = this.#options.subjectOf(slot.job)
       this.#options.deliver(slot.job, result)
     }
-    if (slot.turn === null) deliver()
-    else slot.turn.act = deliver
+    if (slot.position === null) deliver()
+    else slot.position.act = deliver
     if (slot.id === null) return
     if (this.#chains.get(slot.id)!.length-- === UNFINISHED_PER_CALL_MAX) this.#fullChainCount--
     if (slot.nextOfKey === null) this.#chains.delete(slot.id)

@@ -83,7 +83,7 @@ test('a kill at any write of a rewrite leaves each value in the column once, aft
   }
 })
 
-test('two numbers that no one type holds do not retype their column in turn', async () => {
+test('two numbers that no one type holds do not retype their column back and forth', async () => {
   await using fixture = await SyncFixture.start()
   const encoded = ([scale, x]: readonly [number, string]) => {
     const fields = [{ name: 'x', type: { type: 'bytes', logicalType: 'decimal', precision: 38, scale } }]
@@ -93,7 +93,7 @@ test('two numbers that no one type holds do not retype their column in turn', as
   await fixture.commit([encoded([18, '1'])])
   fixture.log.append([encoded([30, `0.${'3'.repeat(30)}`]), encoded([18, '10000000000'])])
   const sync = await fixture.topicSync()
-  assert.deepEqual([await fixture.until(sync.turn(1)), await fixture.until(sync.turn(1))], [false, true])
+  assert.deepEqual([await fixture.until(sync.runCycle(1)), await fixture.until(sync.runCycle(1))], [false, true])
   assert.equal((await fixture.rows()).length, 3)
 })
 
@@ -102,7 +102,7 @@ test('a record may both add a field and outgrow a column', async () => {
   await fixture.commit(of(1))
   fixture.log.append([{ x: 0.5, added: true }])
   const sync = await fixture.topicSync()
-  assert.deepEqual([await fixture.until(sync.turn(1)), await fixture.until(sync.turn(1))], [false, true])
+  assert.deepEqual([await fixture.until(sync.runCycle(1)), await fixture.until(sync.runCycle(1))], [false, true])
   assert.deepEqual(await fixture.types(), { x: 'double', x_old: 'long', added: 'boolean' })
 })
 
@@ -124,12 +124,12 @@ test('a nested column is retyped too, and so is a decimal that gets a larger sca
   assert.deepEqual((await fixture.column('d')).slice(2).map(Number), [0.1, 0.01])
 })
 
-test('a fraction in a later block of the same turn retypes the column, and each record is written once', async () => {
+test('a fraction in a later block of the same cycle retypes the column, and each record is written once', async () => {
   await using fixture = await SyncFixture.start({ partitions: 2 })
   for (const x of range(0, 20)) fixture.partitions[x % 2]!.append(of(x === 15 ? 15.5 : x))
   const sync = await fixture.topicSync()
-  // So many sharers leave a few records for each block.
-  while (!(await fixture.until(sync.turn(16_000))));
+  // Such a high concurrency leaves a few records for each block.
+  while (!(await fixture.until(sync.runCycle(16_000))));
   const values = (await fixture.column('x')) as number[]
   assert.deepEqual(
     values.sort((a, b) => a - b),
@@ -279,7 +279,7 @@ test('a writer whose files have the former column is superseded', async () => {
   fixture.onFetch = async () => {
     fixture.onFetch = () => true
     fixture.log.lastStableOffset = 1
-    await stating.turn(1)
+    await stating.runCycle(1)
     fixture.log.lastStableOffset = null
   }
   assert.deepEqual([(await fixture.sync()).conflicts, await fixture.column('x')], [1, [1, 2]])

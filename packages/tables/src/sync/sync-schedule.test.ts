@@ -1,4 +1,4 @@
-/** When the turns of a sync run, and what ends them. */
+/** When the cycles of a sync run, and what ends them. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ObjectStoreError } from '@ottla/base/objects'
@@ -10,52 +10,52 @@ import { TableSync } from './table-sync.ts'
 import { finalOffsetsOf } from './topic-extent.ts'
 import { TopicSync } from './topic-sync.ts'
 
-type Turn = (topic: string, sharers: number) => Promise<boolean> | boolean
+type Cycle = (topic: string, concurrency: number) => Promise<boolean> | boolean
 
 const DENIED = new ObjectStoreError('Denied', 'denied')
 const MISSING = new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION')
 
-/** Starts a sync whose turns are scripted. `turns` has the topic and the time of each. */
+/** Starts a sync whose cycles are scripted. `cycles` has the topic and the time of each. */
 async function start(
   t: TestContext,
-  turn: Turn,
+  cycle: Cycle,
   { named = ['t'], pattern = null as RegExp | null, endsCaughtUp = false } = {},
 ) {
   const fixture = await SyncFixture.start()
   const { time } = fixture.cluster
-  const turns: string[] = []
+  const cycles: string[] = []
   let startMs: number | undefined
   // `t.mock` would leave a mock behind in a test that starts two syncs.
-  const original = TopicSync.prototype.turn
-  TopicSync.prototype.turn = async function (this: TopicSync, sharers: number) {
+  const original = TopicSync.prototype.runCycle
+  TopicSync.prototype.runCycle = async function (this: TopicSync, concurrency: number) {
     startMs ??= time.monotonicMs()
-    turns.push(`${this.progress.topic} ${time.monotonicMs() - startMs}`)
-    return await turn(this.progress.topic, sharers)
+    cycles.push(`${this.progress.topic} ${time.monotonicMs() - startMs}`)
+    return await cycle(this.progress.topic, concurrency)
   }
   t.mock.method(fixture.client.metadata, 'find', async () => {})
   const options = await fixture.options({ endsCaughtUp, commitIntervalMs: 1_000, tables: {} as Tables })
   const sync = new TableSync({ named: new Map(named.map((topic) => [topic, topic])), pattern }, options)
   const state = { hasEnded: false }
   const running = sync.run().then(() => (state.hasEnded = true))
-  await time.untilTrue(() => turns.length > 0)
+  await time.untilTrue(() => cycles.length > 0)
   return {
     time,
-    turns,
+    cycles,
     sync,
     state,
     events: () => fixture.events(),
     async [Symbol.asyncDispose](): Promise<void> {
       fixture.stopping.abort()
       await fixture.until(running).finally(() => {
-        TopicSync.prototype.turn = original
+        TopicSync.prototype.runCycle = original
       })
       await fixture[Symbol.asyncDispose]()
     },
   }
 }
 
-/** Each turn has the next outcome, and the last one repeats. */
-function scripted(...outcomes: (boolean | Error)[]): Turn {
+/** Each cycle has the next outcome, and the last one repeats. */
+function scripted(...outcomes: (boolean | Error)[]): Cycle {
   return () => {
     const outcome = outcomes.length > 1 ? outcomes.shift()! : outcomes[0]!
     return outcome instanceof Error ? Promise.reject(outcome) : outcome
@@ -66,13 +66,13 @@ test('a backlog is read without a pause, and failures back off, from scratch aft
   const outage = new Error('Down')
   await using run = await start(t, scripted(false, true, outage, outage, true, outage, true))
   await run.time.run(4_500)
-  assert.deepEqual(run.turns, ['t 0', 't 0', 't 1000', 't 1500', 't 2500', 't 3500', 't 4000'])
+  assert.deepEqual(run.cycles, ['t 0', 't 0', 't 1000', 't 1500', 't 2500', 't 3500', 't 4000'])
   assert.deepEqual(run.events(), ['table.failed', 'table.recovered', 'table.failed', 'table.recovered'])
 })
 
 test('a run that ends goes on until its table has caught up', async (t) => {
   await using run = await start(t, scripted(false, false, true), { endsCaughtUp: true })
-  assert.deepEqual([run.turns.length, run.state.hasEnded], [3, true])
+  assert.deepEqual([run.cycles.length, run.state.hasEnded], [3, true])
 })
 
 for (const [error, isLasting] of [
@@ -94,7 +94,7 @@ test('a stopped table is checked again while another one works, and the sync end
   await using run = await start(t, (topic) => !stopped.has(topic) || Promise.reject(DENIED), { named: ['b', 'a'] })
   await run.time.run(2_000)
   assert.deepEqual(
-    run.turns.filter((turn) => turn.startsWith('b')),
+    run.cycles.filter((cycle) => cycle.startsWith('b')),
     ['b 0', 'b 500', 'b 1500'],
   )
   assert.deepEqual([run.events(), run.sync.progress.map(({ topic }) => topic)], [['table.stopped'], ['a', 'b']])
@@ -107,7 +107,7 @@ test('with a pattern, a deleted topic is dropped and found again, and a stopped 
   await using run = await start(t, scripted(MISSING, DENIED), { named: [], pattern: /^t$/ })
   assert.deepEqual(run.sync.progress, [])
   await run.time.run(2_200)
-  assert.deepEqual([run.turns.length, run.events()], [3, ['table.topic-deleted', 'table.stopped']])
+  assert.deepEqual([run.cycles.length, run.events()], [3, ['table.topic-deleted', 'table.stopped']])
   assert.equal(run.state.hasEnded, false)
 })
 
@@ -121,7 +121,9 @@ test('at most four tables are written at once, and each receives its share of th
   ] as const) {
     const gate = Promise.withResolvers<boolean>()
     const shares: number[] = []
-    await using _run = await start(t, (_, sharers) => shares.push(sharers) > 0 && gate.promise, { named: [...named] })
+    await using _run = await start(t, (_, concurrency) => shares.push(concurrency) > 0 && gate.promise, {
+      named: [...named],
+    })
     assert.deepEqual(shares, expected)
     gate.resolve(true)
   }

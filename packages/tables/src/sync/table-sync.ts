@@ -1,4 +1,7 @@
-/** Runs the turns of all topics, and finds the topics of a pattern. A table that fails is retried, and the others continue. */
+/**
+ * Schedules the commit cycles of all tables, and finds the topics that match a pattern. A cycle (topic-sync.ts) appends the new records of
+ * one topic to its table. A table that fails is retried, and the others continue.
+ */
 import { asError, errorMessageOf, Semaphore } from '@ottla/base'
 import { hasFailed } from '@ottla/base/objects'
 import { exponentialBackoffMs, pause } from '@ottla/base/time'
@@ -15,9 +18,9 @@ export interface Selection {
 }
 
 /** The number of tables that are written at once. */
-const TURNS_MAX = 4
+const CYCLES_MAX = 4
 const BACKOFF = { firstMs: 500, maxMs: 60_000 }
-/** A run that ends gives a table up after this many consecutive failures. */
+/** With `--until`, the sync stops retrying a table after this many consecutive failures. */
 const FAILURES_MAX = 5
 const TOPICS_INTERVAL_MS_MAX = 30_000
 
@@ -26,8 +29,8 @@ export class TableSync {
   readonly #options: SyncOptions
   readonly #syncs = new Map<string, TopicSync>()
   readonly #running = new Set<Promise<void>>()
-  readonly #turns = new Semaphore({ permitsMax: TURNS_MAX })
-  /** Merging files needs as much memory as a turn. */
+  readonly #cycles = new Semaphore({ permitsMax: CYCLES_MAX })
+  /** Merging files needs as much memory as a cycle. */
   readonly #maintenance = new Semaphore({ permitsMax: 1 })
   readonly #ending = new AbortController()
 
@@ -42,8 +45,8 @@ export class TableSync {
   }
 
   /**
-   * Resolves when the signal has aborted, when each table has caught up or was given up, or when all tables are stopped and no pattern can
-   * add one. `progress` has the failures. Rejects, before it writes anything, if a named topic is missing.
+   * Resolves when the signal has aborted, when each table has caught up or has used up its retries, or when all tables are stopped and no
+   * pattern can add one. `progress` has the failures. Rejects, before it writes anything, if a named topic is missing.
    */
   async run(): Promise<void> {
     const { client, signal, endsCaughtUp, commitIntervalMs, logger } = this.#options
@@ -56,7 +59,7 @@ export class TableSync {
         this.#start(await this.#matchingTopics())
       } catch (error) {
         const fields = { event: 'table.listing-failed', reason: errorMessageOf(error) }
-        if (!signal.aborted) logger.warn('Cannot look for new topics, and retries. Check the brokers', fields)
+        if (!signal.aborted) logger.warn('Cannot list the topics; retrying. Check the brokers', fields)
       }
     }
     await Promise.all(this.#running)
@@ -70,46 +73,51 @@ export class TableSync {
     return topics.filter(({ name, isInternal }) => !isInternal && pattern.test(name)).map(({ name }) => name)
   }
 
-  /** All are registered before the first turn, which takes its share of the memory by their number. */
+  /** Registers all topics before it starts any, because the first cycle divides the memory by the number of topics. */
   #start(topics: readonly string[]): void {
     const added = [...new Set(topics)].filter((topic) => !this.#syncs.has(topic))
     for (const topic of added)
       this.#syncs.set(topic, new TopicSync({ topic, table: this.#selection.named.get(topic) ?? topic }, this.#options))
     for (const topic of added) {
-      const running: Promise<void> = this.#follow(this.#syncs.get(topic)!).finally(() => this.#running.delete(running))
+      const running: Promise<void> = this.#runCycles(this.#syncs.get(topic)!).finally(() =>
+        this.#running.delete(running),
+      )
       this.#running.add(running)
     }
   }
 
-  async #follow(sync: TopicSync): Promise<void> {
+  async #runCycles(sync: TopicSync): Promise<void> {
     const { client, signal, endsCaughtUp, commitIntervalMs } = this.#options
     const { clock, timers } = client.ports
     for (let failures = 0; !signal.aborted; ) {
       const beganMs = clock.monotonicMs()
       try {
-        const sharers = (): number => Math.min(TURNS_MAX, this.#syncs.size)
-        const isCaughtUp = await withPermit(this.#turns, async () => !signal.aborted && (await sync.turn(sharers())))
+        const concurrency = (): number => Math.min(CYCLES_MAX, this.#syncs.size)
+        const isCaughtUp = await withPermit(
+          this.#cycles,
+          async () => !signal.aborted && (await sync.runCycle(concurrency())),
+        )
         if (signal.aborted) return
-        this.#recovered(sync.progress)
+        this.#clearFailure(sync.progress)
         failures = 0
         await withPermit(this.#maintenance, () => sync.maintain())
         if (isCaughtUp && endsCaughtUp) return
         if (isCaughtUp) await pause(Math.max(0, beganMs + commitIntervalMs - clock.monotonicMs()), { timers, signal })
       } catch (error) {
-        if (signal.aborted || !this.#retries(sync.progress, asError(error), ++failures)) return
+        if (signal.aborted || !this.#handleFailure(sync.progress, asError(error), ++failures)) return
         await pause(exponentialBackoffMs(failures, BACKOFF), { timers, signal })
       }
     }
   }
 
-  #recovered(progress: SyncProgress): void {
+  #clearFailure(progress: SyncProgress): void {
     if (progress.failure !== null)
-      this.#options.logger.info('The table is written again', { event: 'table.recovered', table: progress.table })
+      this.#options.logger.info('Resumed syncing the table', { event: 'table.recovered', table: progress.table })
     progress.failure = null
   }
 
-  /** Records a failure. A stopped table is checked again too, so that it continues when the cause is corrected. */
-  #retries(progress: SyncProgress, error: Error, failures: number): boolean {
+  /** Records a failure, and returns whether to retry. Even a stopped table is retried, so that it resumes when the cause is corrected. */
+  #handleFailure(progress: SyncProgress, error: Error, failures: number): boolean {
     const { logger, endsCaughtUp } = this.#options
     const { named, pattern } = this.#selection
     const { topic, table } = progress
@@ -121,15 +129,15 @@ export class TableSync {
     }
     const isNew = progress.failure?.message !== error.message
     progress.failure = error
-    if (endsCaughtUp && (isLasting(error) || failures >= FAILURES_MAX)) return false
-    if (pattern === null && this.progress.every(({ failure }) => failure !== null && isLasting(failure))) {
+    if (endsCaughtUp && (needsOperator(error) || failures >= FAILURES_MAX)) return false
+    if (pattern === null && this.progress.every(({ failure }) => failure !== null && needsOperator(failure))) {
       this.#ending.abort()
       return false
     }
-    if (isNew && isLasting(error))
-      logger.error('The table is stopped. The reason has the remedy', { event: 'table.stopped', ...fields })
+    if (isNew && needsOperator(error))
+      logger.error('Stopped syncing the table. The reason says how to resume', { event: 'table.stopped', ...fields })
     else if (isNew)
-      logger.warn('Cannot write the table, and retries. Nothing is lost', { event: 'table.failed', ...fields })
+      logger.warn('Cannot write the table; retrying. Nothing is lost', { event: 'table.failed', ...fields })
     return true
   }
 }
@@ -144,7 +152,7 @@ async function withPermit<T>(permits: Semaphore, work: () => Promise<T>): Promis
 }
 
 /** Whether only an operator can end the failure. */
-function isLasting(error: Error): boolean {
+function needsOperator(error: Error): boolean {
   if (error instanceof TableError) return error.failure !== 'unavailable'
   return hasFailed(error, 'denied') || (error instanceof ProtocolError && error.error === 'TOPIC_AUTHORIZATION_FAILED')
 }

@@ -29,9 +29,9 @@ test('a sync that has caught up has each record once, in the table or among the 
         retriesRejected: walk.oneIn(2, 'with --retry-rejected'),
       })
 
-    async function turn(sync: TopicSync): Promise<boolean> {
+    async function cycle(sync: TopicSync): Promise<boolean> {
       const mayFail = writesUntilFailure >= 0
-      const isCaughtUp = await sync.turn(1).catch((error) => {
+      const isCaughtUp = await sync.runCycle(1).catch((error) => {
         assert.ok(mayFail || (error instanceof TableError && /another writer/.test(error.message)), error)
         return false
       })
@@ -57,12 +57,12 @@ test('a sync that has caught up has each record once, in the table or among the 
           }
         },
       ],
-      'processes sync at the same time': [4, () => fixture.until(Promise.all(walk.some(syncs).map(turn)))],
+      'processes sync at the same time': [4, () => fixture.until(Promise.all(walk.some(syncs).map(cycle)))],
       'a process restarts': async () => (syncs[walk.pick([0, 1])] = await start()),
       'the store will fail a write': () => (writesUntilFailure = walk.pick([0, 1, 2, 3, 4, 5])),
     })
     writesUntilFailure = -1
-    for (let turns = 0; !(await fixture.until(turn(syncs[0]!))); turns++) assert.ok(turns < 4, 'The sync is stuck')
+    for (let cycles = 0; !(await fixture.until(cycle(syncs[0]!))); cycles++) assert.ok(cycles < 4, 'The sync is stuck')
     assert.deepEqual(await recordsIn('orders_rejected'), expected.orders_rejected.toSorted())
   })
 })

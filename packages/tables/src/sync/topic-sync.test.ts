@@ -16,7 +16,7 @@ function avroIn(registry: FakeRegistry, type = 'int') {
   return encoderOf(registry, { subject: 't-value', type: 'AVRO', schema })
 }
 
-test('turns that end by the commit interval copy each record once', async () => {
+test('cycles that end by the commit interval copy each record once', async () => {
   await using fixture = await SyncFixture.start({ partitions: 2 })
   for (const n of range(0, 8)) fixture.partitions[n % 2]!.append([{ n }])
   fixture.onFetch = () => fixture.cluster.time.sleep(60)
@@ -25,7 +25,7 @@ test('turns that end by the commit interval copy each record once', async () => 
   assert.deepEqual([rows, lag, (await fixture.column('n')).sort()], [8, 0, bigints(0, 8)])
 })
 
-test('a turn that another writer overtakes commits nothing, and the next one continues after that writer', async () => {
+test('a cycle that another writer overtakes commits nothing, and the next one continues after that writer', async () => {
   await using fixture = await SyncFixture.start()
   fixture.log.append(numbered(0, 2))
   const slow = await fixture.topicSync({ endsCaughtUp: false })
@@ -33,11 +33,11 @@ test('a turn that another writer overtakes commits nothing, and the next one con
   const racer = await fixture.topicSync({ client: other })
   fixture.onFetch = async () => {
     fixture.onFetch = () => true
-    await racer.turn(1)
+    await racer.runCycle(1)
     fixture.log.append(numbered(2, 3))
   }
-  assert.deepEqual([await fixture.until(slow.turn(1)), slow.progress.conflicts, slow.progress.rows], [false, 1, 0])
-  assert.equal(await fixture.until(slow.turn(1)), true)
+  assert.deepEqual([await fixture.until(slow.runCycle(1)), slow.progress.conflicts, slow.progress.rows], [false, 1, 0])
+  assert.equal(await fixture.until(slow.runCycle(1)), true)
   assert.deepEqual(await fixture.column('n'), bigints(0, 3))
 })
 
@@ -169,21 +169,21 @@ test('a registry that has replaced the first one is accepted once, and is then r
   assert.deepEqual(await fixture.column('n'), bigints(1, 4))
 })
 
-test('a turn commits only if there is something new, and reports its progress', async () => {
+test('a cycle commits only if there is something new, and reports its progress', async () => {
   await using fixture = await SyncFixture.start()
   const reports: number[][] = []
   const sync = await fixture.topicSync({ endsCaughtUp: false, onProgress: (...report) => reports.push(report) })
-  const turn = async () => {
+  const cycle = async () => {
     await fixture.cluster.time.run(1_000)
     const beganMs = fixture.cluster.time.wallMs()
-    const isCaughtUp = await fixture.until(sync.turn(1))
+    const isCaughtUp = await fixture.until(sync.runCycle(1))
     const { commits, rows, rejected, lag, caughtUpMs } = sync.progress
     return [isCaughtUp, caughtUpMs === beganMs, commits, rows, rejected, lag]
   }
-  assert.deepEqual([await turn(), await turn()], Array(2).fill([true, true, 1, 0, 0, 0]))
+  assert.deepEqual([await cycle(), await cycle()], Array(2).fill([true, true, 1, 0, 0, 0]))
   for (const commits of [2, 3]) {
     fixture.log.append(['{"n":1}', '{"n":2}', 'text'])
-    assert.deepEqual(await turn(), [true, true, commits, 2 * (commits - 1), commits - 1, 0])
+    assert.deepEqual(await cycle(), [true, true, commits, 2 * (commits - 1), commits - 1, 0])
   }
   assert.deepEqual(reports, [
     [0, 0],
@@ -201,14 +201,14 @@ test('a turn commits only if there is something new, and reports its progress', 
   assert.ok(fixture.logger.lines.every(({ fields }) => fields['table'] === 'orders'))
 })
 
-test('a turn that reads nothing fails, and one that reads a part commits it without catching up', async () => {
+test('a cycle that reads nothing fails, and one that reads a part commits it without catching up', async () => {
   await using fixture = await SyncFixture.start()
   for (const n of range(0, 2)) fixture.log.append([{ n }])
   const sync = await fixture.topicSync({ commitIntervalMs: 1_000 })
   let fetches = 0
   fixture.onFetch = () => ++fetches === 1
-  assert.equal(await fixture.until(sync.turn(1)), false)
-  await assert.rejects(fixture.until(sync.turn(1)), /no broker has sent/)
+  assert.equal(await fixture.until(sync.runCycle(1)), false)
+  await assert.rejects(fixture.until(sync.runCycle(1)), /no broker has sent/)
   const { commits, lag, caughtUpMs } = sync.progress
   assert.deepEqual([commits, lag, caughtUpMs], [1, 1, 0])
 })
@@ -224,7 +224,7 @@ test('a loss is skipped with a commit and a warning, even if no record follows i
   assert.deepEqual([fixture.events().at(-1), (await fixture.sync()).commits], ['table.skipped', 0])
 })
 
-test('a truncation during a turn is noticed before its commit', async () => {
+test('a truncation during a cycle is noticed before its commit', async () => {
   await using fixture = await SyncFixture.start()
   await fixture.commit(numbered(0, 2))
   fixture.onFetch = async () => {
@@ -270,10 +270,10 @@ test('maintenance runs after each commit and every five minutes, and its failure
     return sync.progress.maintenanceFailures
   }
   assert.equal(await failuresAfter(0), 0)
-  await fixture.until(sync.turn(1))
+  await fixture.until(sync.runCycle(1))
   assert.equal(await failuresAfter(0), 1)
   fixture.log.append([{ n: 1 }])
-  await fixture.until(sync.turn(1))
+  await fixture.until(sync.runCycle(1))
   assert.deepEqual([await failuresAfter(0), await failuresAfter(299_999), await failuresAfter(1)], [2, 2, 3])
   assert.equal(await failuresAfter(300_000, () => fixture.stopping.abort()), 3)
   assert.equal(fixture.events().filter((event) => event === 'table.maintenance-failed').length, 3)
@@ -286,11 +286,11 @@ test('maintenance is logged only if it has merged files', async () => {
   assert.equal(fixture.events().at(-1), 'table.maintained')
 })
 
-test('a turn ends after the block that reaches 500 files', async () => {
+test('a cycle ends after the block that reaches 500 files', async () => {
   await using fixture = await SyncFixture.start()
   for (const day of range(0, 501)) fixture.log.append([Buffer.alloc(0)], { timestampMs: day * DAY_MS })
   const sync = await fixture.topicSync({ format: 'bytes' })
-  assert.deepEqual([await fixture.until(sync.turn(100_000)), sync.progress.rows], [false, 500])
+  assert.deepEqual([await fixture.until(sync.runCycle(100_000)), sync.progress.rows], [false, 500])
 })
 
 test('the status of a table that cannot follow its topic has no lag, and says why', async () => {
@@ -309,7 +309,7 @@ test('the status of a table that cannot follow its topic has no lag, and says wh
   await assert.rejects(statusOf({}), /Interrupted/)
 })
 
-test('a stated type that another writer overtakes is a conflict, and is applied in the next turn', async () => {
+test('a stated type that another writer overtakes is a conflict, and is applied in the next cycle', async () => {
   await using fixture = await SyncFixture.start()
   await fixture.commit(numbered(0, 1))
   const rewrites = [() => fixture.lake.rewrite()]

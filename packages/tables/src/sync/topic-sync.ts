@@ -1,6 +1,6 @@
 /**
- * Copies one topic into its table, in turns. A turn loads the table, reads from its offsets, and commits. No records or schemas outlive a
- * turn, so a failure, a conflict and a restart all have the same remedy: the next turn.
+ * Copies one topic into its table, in cycles. A cycle loads the table, reads from its offsets, and commits. No records or schemas outlive a
+ * cycle, so a failure, a conflict and a restart all have the same remedy: the next cycle.
  */
 import { errorMessageOf } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -24,7 +24,7 @@ import { rejectedBlocks } from './rejected-reader.ts'
 import { compactionOf, extentOf, finalOffsetsOf } from './topic-extent.ts'
 import { UnreadTombstones } from './unread-tombstones.ts'
 
-/** A turn ends after the block that reaches this number of files, because their descriptions are in memory until the commit. */
+/** A cycle ends after the block that reaches this number of files, because their descriptions are in memory until the commit. */
 const COMMIT_FILES_MAX = 500
 const IDLE_MAINTENANCE_MS = 300_000
 
@@ -56,14 +56,14 @@ export interface SyncProgress {
   rows: number
   rejected: number
   commits: number
-  /** The turns whose work was discarded, because another writer had committed first. */
+  /** The cycles whose work was discarded, because another writer had committed first. */
   conflicts: number
   maintenanceFailures: number
-  /** The offsets that were stable at the start of the last turn, and are not in the table. */
+  /** The offsets that were stable at the start of the last cycle, and are not in the table. */
   lag: number
-  /** When the last turn began that left no lag, in ms since the Unix epoch, or 0. */
+  /** When the last cycle began that left no lag, in ms since the Unix epoch, or 0. */
   caughtUpMs: number
-  /** Why the last turn failed. */
+  /** Why the last cycle failed. */
   failure: Error | null
 }
 
@@ -97,33 +97,33 @@ export class TopicSync {
     this.#tombstones = new UnreadTombstones({ ...options, topic, logger: this.#logger })
   }
 
-  /** Returns whether the table has caught up. `sharers` is the number of turns that may run at once, and so share the memory. */
-  async turn(sharers: number): Promise<boolean> {
+  /** Returns whether the table has caught up. `concurrency` is the number of cycles that may run at once, and so share the memory. */
+  async runCycle(concurrency: number): Promise<boolean> {
     const table = await this.#openTable()
     // The table comes first. Otherwise another writer could have passed the ends of the partitions.
     await table.refresh()
     await this.#applyStatedTypes(table)
     if (this.#isRetryDue) {
-      await this.#retryRejected(table, sharers)
+      await this.#retryRejected(table, concurrency)
       return false
     }
     const plan = await this.#plan(table.state)
     this.progress.lag = offsetCountOf(plan.ranges)
     const isAccepted = this.#tombstones.recall(table.state) === 'accepted'
     const isDue = this.progress.lag > 0 || plan.lost.length > 0 || table.state.topicId === null || isAccepted
-    if (isDue && !(await this.#copy(table, { ...plan, sharers }))) return false
+    if (isDue && !(await this.#copy(table, { ...plan, concurrency }))) return false
     if (this.progress.lag === 0) this.progress.caughtUpMs = plan.asOfMs
     return this.progress.lag === 0
   }
 
   /** Returns false if another writer has committed first. */
-  async #copy(table: TopicTable, plan: Plan & { sharers: number }): Promise<boolean> {
-    const { topicId, ranges, lost, sharers } = plan
+  async #copy(table: TopicTable, plan: Plan & { concurrency: number }): Promise<boolean> {
+    const { topicId, ranges, lost, concurrency } = plan
     const { client, signal, commitIntervalMs, onProgress } = this.#options
     const { topic } = this.progress
     const base = table.state
-    const writer = this.#newWriter(table, { sharers, isRetry: false })
-    const limits = { blockBytesMax: ROW_GROUP_BYTES_MAX / sharers, durationMs: commitIntervalMs }
+    const writer = this.#newWriter(table, { concurrency, isRetry: false })
+    const limits = { blockBytesMax: ROW_GROUP_BYTES_MAX / concurrency, durationMs: commitIntervalMs }
     const reader = new RangeReader({ client, topic, signal, topicId, ranges, ...limits })
     let interruption: Interruption | null = null
     for await (const { records, bytes } of reader.blocks()) {
@@ -166,27 +166,27 @@ export class TopicSync {
     const { formChange, hasFurtherSchema } = keys
     if (formChange !== null) {
       this.#logger.warn(
-        'The keys have other fields or types, so the view may take them for other rows. If they are the same rows, produce a tombstone for each earlier key, and produce its row again',
+        'The fields or types of the keys have changed, so the view may treat old and new keys as different rows. If they are the same rows, produce a tombstone for each earlier key, and produce its row again',
         { event: 'table.keys-changed', change: formChange },
       )
     } else if (hasFurtherSchema) {
       const settings = await compactionOf({ client: this.#options.client, topic: this.progress.topic })
       if (settings?.isCompacted === false) return
       this.#logger.warn(
-        'The keys have a further schema. Compaction compares bytes, so it keeps the earlier records of keys that are deleted from now on, and a table that is created later can show them. Keep this table, or take a new snapshot into a new topic',
+        'The key schema has changed. Compaction compares bytes, so it keeps the earlier records of keys that are deleted from now on, and a table that is created later can show them. Keep this table, or take a new snapshot into a new topic',
         { event: 'table.key-schema-changed' },
       )
     }
   }
 
   /** One commit takes all rejected records, so that it can replace the whole content of their table. */
-  async #retryRejected(table: TopicTable, sharers: number): Promise<void> {
+  async #retryRejected(table: TopicTable, concurrency: number): Promise<void> {
     const base = table.state
     const retried = await table.rejectedRecords()
     if (retried !== null && base.topicId !== null) {
-      const writer = this.#newWriter(table, { sharers, isRetry: true })
+      const writer = this.#newWriter(table, { concurrency, isRetry: true })
       const { topic } = this.progress
-      const reading = { table, topic, blockBytesMax: ROW_GROUP_BYTES_MAX / sharers, signal: this.#options.signal }
+      const reading = { table, topic, blockBytesMax: ROW_GROUP_BYTES_MAX / concurrency, signal: this.#options.signal }
       for await (const records of rejectedBlocks(retried, reading)) {
         const interruption = await writer.write(records)
         if (interruption !== null) return await this.#retype(table, interruption.outgrown)
@@ -199,7 +199,7 @@ export class TopicSync {
     this.#isRetryDue = false
   }
 
-  #newWriter(table: TopicTable, { sharers, isRetry }: { sharers: number; isRetry: boolean }): RecordWriter {
+  #newWriter(table: TopicTable, { concurrency, isRetry }: { concurrency: number; isRetry: boolean }): RecordWriter {
     const { client, registry, format, skipsDecodingCheck } = this.#options
     const base = table.state
     return new RecordWriter({
@@ -209,7 +209,7 @@ export class TopicSync {
       timers: client.ports.timers,
       table,
       base,
-      fileBytesMax: FILE_BYTES_MAX / sharers,
+      fileBytesMax: FILE_BYTES_MAX / concurrency,
       stopsFor: skipsDecodingCheck ? 'nothing' : isRetry ? 'wrong rows' : 'any',
       // A retry cannot commit its first records alone, and so cannot retype a column that they have added.
       mayRewrite: (id) => !this.#fixedColumns.has(id) && (!isRetry || id <= base.lastColumnId),
@@ -228,7 +228,7 @@ export class TopicSync {
       this.#logChanges(change.changes)
       if (outcome.lostCount === 0) continue
       this.#logger.warn(
-        'Some values do not fit the stated type. They are NULL in it, and remain in the former column',
+        'Some values do not fit the stated type. They are NULL in the new column, and remain in the former column',
         {
           event: 'table.values-left',
           column: stated.text,
@@ -246,7 +246,7 @@ export class TopicSync {
     if (outcome.is === 'superseded') this.progress.conflicts++
     if (outcome.is !== 'impossible') return
     this.#fixedColumns.add(outgrown.id)
-    this.#logger.info('A column keeps its type, and gets a companion', {
+    this.#logger.info('Cannot change the type of a column; adding a companion column for the new type', {
       event: 'table.retype-skipped',
       column: outgrown.path,
       reason: outcome.reason,
@@ -273,7 +273,7 @@ export class TopicSync {
     } catch (error) {
       if (signal.aborted) return
       this.progress.maintenanceFailures++
-      this.#logger.warn('Table maintenance failed, and is retried later. If this persists, queries get slower', {
+      this.#logger.warn('Table maintenance failed; retrying later. If this persists, queries get slower', {
         event: 'table.maintenance-failed',
         reason: errorMessageOf(error),
       })
@@ -357,10 +357,13 @@ export class TopicSync {
       changes: changes.map(({ text }) => text).join(', '),
     })
     for (const { text } of changes.filter(({ isCompanion }) => isCompanion)) {
-      this.#logger.warn('A field has a further column. Read both columns in queries, or state its type with --column', {
-        event: 'table.companion-added',
-        change: text,
-      })
+      this.#logger.warn(
+        'Added a companion column for a field whose type has changed. Read both columns in queries, or state its type with --column',
+        {
+          event: 'table.companion-added',
+          change: text,
+        },
+      )
     }
   }
 }

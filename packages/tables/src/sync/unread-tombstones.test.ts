@@ -34,7 +34,7 @@ test('a gap after a pause is reported by each sync, until it is accepted', async
   assert.deepEqual(counts, [1, 2, 2, 2])
 })
 
-test('markers after a pause, a recent gap, and a gap after idle turns are no loss', async () => {
+test('markers after a pause, a recent gap, and a gap after idle cycles are no loss', async () => {
   await using fixture = await started()
   const { time } = fixture.cluster
   fixture.log.appendMarker()
@@ -44,9 +44,9 @@ test('markers after a pause, a recent gap, and a gap after idle turns are no los
   await fixture.sync()
   const sync = await fixture.topicSync({ endsCaughtUp: false })
   await time.run(RETENTION_MS)
-  await fixture.until(sync.turn(1))
+  await fixture.until(sync.runCycle(1))
   appendGap(fixture)
-  await fixture.until(sync.turn(1))
+  await fixture.until(sync.runCycle(1))
   assert.deepEqual([warnings(fixture), (await fixture.rows()).length], [0, 4])
 })
 

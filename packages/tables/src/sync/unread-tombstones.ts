@@ -18,12 +18,12 @@ interface Options extends Omit<TopicSource, 'signal'> {
   readonly logger: Logger
 }
 
-/** What one turn has read. */
+/** What one cycle has read. */
 interface Reading {
   /** With a lag of 0, the table now has all that was stable at this time. */
   readonly asOfMs: number
   readonly lag: number
-  /** When this process last found the table complete. Idle turns commit nothing, so the table knows only an earlier time. */
+  /** When this process last found the table complete. Idle cycles commit nothing, so the table knows only an earlier time. */
   readonly caughtUpMs: number
   readonly hasGaps: boolean
 }
@@ -65,7 +65,7 @@ export class UnreadTombstones {
     const settings = await compactionOf(this.#options)
     if (settings !== null) return settings.deleteRetentionMs
     if (!this.#hasReportedDenial) {
-      const message = 'Cannot read delete.retention.ms, and assumes one day. Allow DescribeConfigs on the topic'
+      const message = 'Cannot read delete.retention.ms; assuming one day. Allow DescribeConfigs on the topic'
       this.#options.logger.warn(message, { event: 'table.settings-denied' })
     }
     this.#hasReportedDenial = true

@@ -128,22 +128,22 @@ class Race {
   }
 
   async #send<Result>(writer: number, call: () => Promise<Result>): Promise<Result> {
-    await this.#turn(writer)
+    await this.#cycle(writer)
     const fault = ['refused', 'lost', 'late'][this.#random.below(200)]
     if (fault === undefined) {
       const [outcome] = await Promise.allSettled([call()])
-      await this.#turn(writer)
+      await this.#cycle(writer)
       if (outcome.status === 'rejected') throw outcome.reason
       return outcome.value
     }
     this.counts.faults++
     if (fault === 'lost') await call().catch(() => {})
-    if (fault === 'late') void this.#turn(0).then(() => call().catch(() => {}))
+    if (fault === 'late') void this.#cycle(0).then(() => call().catch(() => {}))
     throw new ObjectStoreError(`The request was ${fault}`, 'unavailable')
   }
 
   /** Writer 0 is the network, which cannot be killed. */
-  #turn(writer: number): Promise<void> {
+  #cycle(writer: number): Promise<void> {
     const { promise, resolve } = deferred<void>()
     const isStalled = this.#random.below(writer === 0 ? 2 : 200) === 0
     const dueStep = this.#step + this.#random.below(isStalled ? 2_000 : 6)

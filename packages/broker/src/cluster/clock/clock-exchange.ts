@@ -81,7 +81,7 @@ export class ClockExchange {
   reached(): void {
     const { image, logger } = this.#options
     if (this.#isLogged && !this.#isReached)
-      logger.info('Another broker has reached this broker', {
+      logger.info('This broker is reachable at its advertised address', {
         event: 'listener.reached',
         ...taskFields('advertised-address'),
       })

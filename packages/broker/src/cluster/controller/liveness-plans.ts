@@ -116,17 +116,17 @@ export function planUnregisterBroker(
     )
   }
   const rulesOf = electionRules(image, config)
-  const lastOf: string[] = []
+  const lastReplicaOf: string[] = []
   const sets = editPartitions(image, (partition, topic) => {
     if (!possibleLeaders(partition).includes(brokerId)) return partition
     const next = changePartition(partition, { lost: [brokerId] }, rulesOf(topic))
     if (next.isr.includes(brokerId) || possibleLeaders(next).length === 0) {
-      lastOf.push(`${topic.name}-${partition.index}`)
+      lastReplicaOf.push(`${topic.name}-${partition.index}`)
     }
     return next
   })
-  if (lastOf.length > 0) {
-    const named = `${lastOf.slice(0, NAMED_MAX).join(', ')}${lastOf.length > NAMED_MAX ? ' and others' : ''}`
+  if (lastReplicaOf.length > 0) {
+    const named = `${lastReplicaOf.slice(0, NAMED_MAX).join(', ')}${lastReplicaOf.length > NAMED_MAX ? ' and others' : ''}`
     return new ProtocolError(
       'INVALID_REQUEST',
       `Cannot unregister broker ${brokerId}: no other broker has all records of ${named}. Restart the broker. If its disk is lost, start a broker with the same id and an empty disk, and follow the recovery instructions that it logs.`,

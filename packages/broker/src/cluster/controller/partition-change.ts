@@ -85,14 +85,15 @@ export function createdPartition(index: number, replicas: readonly number[], rul
 /** Returns the partition after the change, or the same object if nothing changes. */
 export function changePartition(before: PartitionImage, change: PartitionChange, rules: ElectionRules): PartitionImage {
   const { assignment, sets } = nextMembers(before, change, rules)
-  const held = { ...before, replicas: assignment.replicas }
-  const { leader, ...elected } = electLeader(held, sets, { change, rules })
+  const reassigned = { ...before, replicas: assignment.replicas }
+  const { leader, ...elected } = electLeader(reassigned, sets, { change, rules })
   const { isr } = elected
   // If records can be committed, the high watermark advances without the replicas outside the ISR.
-  const mayCommit = leader !== NO_LEADER && isEnough(isr, { ...held, addingReplicas: assignment.adding }, rules)
+  const mayCommit =
+    leader !== NO_LEADER && hasEnoughInSync(isr, { ...reassigned, addingReplicas: assignment.adding }, rules)
   const { elr, lastKnownElr } = mayCommit ? { elr: [], lastKnownElr: [] } : elected
-  const isOneGone = before.replicas.some((id) => !assignment.replicas.includes(id))
-  const isRenewed = (change.leader === 'renewed' || isOneGone) && leader !== NO_LEADER
+  const isReplicaRemoved = before.replicas.some((id) => !assignment.replicas.includes(id))
+  const isRenewed = (change.leader === 'renewed' || isReplicaRemoved) && leader !== NO_LEADER
   const isLeaderChanged = leader !== before.leader || isRenewed
   const isSameSets =
     sameSet(isr, before.isr) && sameSet(elr, elrOf(before)) && sameSet(lastKnownElr, lastKnownElrOf(before))
@@ -116,7 +117,7 @@ export function changePartition(before: PartitionImage, change: PartitionChange,
     leader === NO_LEADER || writableOrAll(isr.filter(rules.isEligible), rules).includes(leader),
     'A broker that cannot write must not lead while another live ISR member can',
   )
-  const isStranded = isr.length + elr.length + lastKnownElr.length === 0
+  const hasNoCandidates = isr.length + elr.length + lastKnownElr.length === 0
   const damagedReplica = before.damagedReplica ?? possibleLeaders(before).find((id) => id === change.damaged)
   return {
     index: before.index,
@@ -127,7 +128,7 @@ export function changePartition(before: PartitionImage, change: PartitionChange,
     partitionEpoch: before.partitionEpoch + 1,
     ...(elr.length > 0 && { elr }),
     ...(lastKnownElr.length > 0 && { lastKnownElr }),
-    ...(isStranded && damagedReplica !== undefined && { damagedReplica }),
+    ...(hasNoCandidates && damagedReplica !== undefined && { damagedReplica }),
     ...(assignment.adding.length > 0 && { addingReplicas: assignment.adding }),
     ...(assignment.removing.length > 0 && { removingReplicas: assignment.removing }),
   }
@@ -147,7 +148,7 @@ function nextMembers(
   before: PartitionImage,
   change: PartitionChange,
   rules: ElectionRules,
-): { assignment: Assignment; sets: Sets } {
+): { assignment: Assignment; sets: CandidateSets } {
   const requested = change.assignment ?? assignmentOf(before)
   const sets = nextSets({ ...before, replicas: requested.replicas, addingReplicas: requested.adding }, change, rules)
   if (!isComplete(requested, sets.isr)) return { assignment: requested, sets }
@@ -168,7 +169,7 @@ function isComplete(assignment: Assignment, isr: readonly number[]): boolean {
  * Whether this ISR is large enough to commit records, in which case the replicas outside the ISR stop being leader candidates. With a
  * smaller ISR, the leader commits nothing.
  */
-function isEnough(isr: readonly number[], partition: PartitionImage, rules: ElectionRules): boolean {
+function hasEnoughInSync(isr: readonly number[], partition: PartitionImage, rules: ElectionRules): boolean {
   const live = isr.filter((id) => rules.isEligible(id) && rules.hasSession(id))
   return live.length >= (rules.usesElr ? requiredInSync(partition, rules.minInSyncReplicas) : 1)
 }
@@ -198,17 +199,17 @@ export function withoutEarlierRequests(partition: PartitionImage): PartitionImag
   return { ...partition, partitionEpoch: partition.partitionEpoch + 1 }
 }
 
-interface Sets {
+interface CandidateSets {
   readonly isr: readonly number[]
   readonly elr: readonly number[]
   readonly lastKnownElr: readonly number[]
 }
 
-function nextSets(before: PartitionImage, change: PartitionChange, rules: ElectionRules): Sets {
+function nextSets(before: PartitionImage, change: PartitionChange, rules: ElectionRules): CandidateSets {
   const { lost = [], doubted = [] } = change
   const hasLog = (id: number): boolean => before.replicas.includes(id) && !lost.includes(id)
   const wanted = (change.isr ?? before.isr).filter((id) => hasLog(id) && !doubted.includes(id))
-  if (isEnough(wanted, before, rules)) return { isr: wanted, elr: [], lastKnownElr: [] }
+  if (hasEnoughInSync(wanted, before, rules)) return { isr: wanted, elr: [], lastKnownElr: [] }
   const outside = [...lastKnownElrOf(before), ...elrOf(before)]
   // Sort the leader last, because it is the last replica to leave the ISR.
   const inSync = before.isr.toSorted((a, b) => Number(a === before.leader) - Number(b === before.leader))
@@ -223,9 +224,9 @@ function nextSets(before: PartitionImage, change: PartitionChange, rules: Electi
 
 function electLeader(
   before: PartitionImage,
-  sets: Sets,
+  sets: CandidateSets,
   { change, rules }: { change: PartitionChange; rules: ElectionRules },
-): Sets & { leader: number } {
+): CandidateSets & { leader: number } {
   const { isr, elr } = sets
   const live = before.replicas.filter(rules.isEligible)
   const liveIsr = live.filter((id) => isr.includes(id))
@@ -250,12 +251,12 @@ function writableOrAll(brokerIds: readonly number[], rules: ElectionRules): read
 }
 
 /** Returns the last known ELR member if it is the only candidate and the only live replica, so that there are no logs to compare. */
-function soleCandidate({ isr, elr, lastKnownElr }: Sets, live: readonly number[]): number | undefined {
+function soleCandidate({ isr, elr, lastKnownElr }: CandidateSets, live: readonly number[]): number | undefined {
   const isOnly = isr.length === 0 && elr.length === 0 && live.length === 1 && sameSet(lastKnownElr, live)
   return isOnly ? live[0] : undefined
 }
 
-function leadsAlone(leader: number, { elr, lastKnownElr }: Sets): Sets & { leader: number } {
+function leadsAlone(leader: number, { elr, lastKnownElr }: CandidateSets): CandidateSets & { leader: number } {
   const isOther = (id: number): boolean => id !== leader
   return { leader, isr: [leader], elr: elr.filter(isOther), lastKnownElr: lastKnownElr.filter(isOther) }
 }

@@ -9,7 +9,7 @@
  * Brokers are arranged in a ring in which racks alternate. Partitions are placed in rounds, and each round has one partition per broker.
  * Each replica goes to the allowed broker with the fewest replicas of the topic so far. Ties are broken by an order that is the same for
  * each leader, relative to its position in the ring. With racks of equal size, a full round therefore gives each broker the same number of
- * leaders and replicas. The tie-break order shifts with each round, and the followers of a leader take turns as the second replica, so that
+ * leaders and replicas. The tie-break order shifts with each round, and the followers of a leader alternate as the second replica, so that
  * the leaderships of a failed broker are spread over the other brokers. With unequal racks they are spread less evenly, because balanced
  * replica counts take precedence. A fenced broker, which may come back, is chosen only if no unfenced broker is left, or to keep two
  * replicas off one host. It is never the leader.

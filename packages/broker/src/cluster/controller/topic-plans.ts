@@ -57,7 +57,7 @@ const NEW_PARTITIONS_MAX = 10_000
  * The random start index for replica placement spans this many placement rounds, so that every leader-follower combination can occur. If
  * the small topics of one leader all had the same first follower, that follower would take the whole load when the leader fails.
  */
-const TURNS = 1000
+const PLACEMENT_ROUNDS = 1000
 /** The maximum total length of a topic's configuration values, so that its document always fits into a commit. */
 const CONFIGS_LENGTH_MAX = 16 * VALUE_LENGTH_MAX
 
@@ -275,7 +275,7 @@ function place(image: MetadataImage, request: Omit<PlacementRequest, 'start'>, c
       `The target replication factor of ${request.replicationFactor} cannot be reached because only ${brokers.length} broker(s) ${brokers.length < image.brokers.size ? 'accept new partitions' : 'are registered'}.`,
     )
   }
-  return placeReplicas(brokers, { ...request, start: context.random(brokers.length * TURNS) })
+  return placeReplicas(brokers, { ...request, start: context.random(brokers.length * PLACEMENT_ROUNDS) })
 }
 
 function creation(topic: Pick<TopicImage, 'id' | 'name' | 'configs' | 'defaults' | 'partitions'>): ChangeSet[] {

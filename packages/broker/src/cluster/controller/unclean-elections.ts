@@ -45,10 +45,10 @@ export async function electUncleanly(
   const { replicaLogs, image, config, clock, recovery, ended, operate } = options
   const deadlineMs = clock.monotonicMs() + (recovery === 'complete' ? 0 : config().int('broker.session.timeout.ms'))
   const elected = new Map<string, ElectedPartition>()
-  const left = () => uncleanQueries(image(), partitions, config()).filter((one) => !elected.has(nameOf(one)))
+  const remaining = () => uncleanQueries(image(), partitions, config()).filter((one) => !elected.has(nameOf(one)))
   // The recovery timeout applies to one leader epoch only, so do not retry here. `election-scheduler.ts` schedules any retry.
-  const again = recovery === 'timeout' ? () => [] : left
-  for (let queries = left(); queries.length > 0 && !ended.aborted; queries = again()) {
+  const toRetry = recovery === 'timeout' ? () => [] : remaining
+  for (let queries = remaining(); queries.length > 0 && !ended.aborted; queries = toRetry()) {
     for await (const known of replicaLogs.query(queries, { deadlineMs, signal: ended })) {
       if (ended.aborted) break
       const responded = queries.filter(({ topicId, index }) => known.has(partitionKey(topicId, index)))

@@ -156,7 +156,7 @@ export class Registration implements AsyncDisposable {
     const { logger, broker } = this.#options
     if (this.#suspension === null)
       logger.error(
-        'This broker has given up its session because its disks hang, and its partitions fail over to other brokers. Check the disks; the broker rejoins automatically when they respond',
+        'This broker has released its session because its disks hang, and its partitions fail over to other brokers. Check the disks; the broker rejoins automatically when they respond',
         { event: 'session.suspended', brokerId: broker.id },
       )
     this.#suspension ??= deferred()
@@ -272,7 +272,7 @@ export class Registration implements AsyncDisposable {
       : 'It could not renew it in time. If this recurs, check the metadata store, and the network between them'
     const advice = path === null ? cause : `The disk of "${path}" had blocked it`
     logger.warn(
-      `This broker lost its session. Brokers that have theirs take over its partitions, and it rejoins automatically. ${advice}`,
+      `This broker lost its session. Other live brokers take over its partitions, and it rejoins automatically. ${advice}`,
       { event: 'session.ended', brokerId: broker.id },
     )
   }
@@ -346,7 +346,7 @@ export class Registration implements AsyncDisposable {
     }
     const lease = await retryWhileUnavailable(request, { ...this.#options, signal, logFields })
     if (attempts > 1)
-      logger.info('The metadata store responds again', { event: 'metadata-store.reachable', ...logFields })
+      logger.info('The metadata store is reachable again', { event: 'metadata-store.reachable', ...logFields })
     this.session.renew(lease)
     return lease
   }

@@ -133,7 +133,7 @@ export class MarkerDelivery implements Disposable {
     const leaderless: TopicPartition[] = []
     for (const partition of partitions) {
       const leader = image.topicsByName.get(partition.topic)?.partitions[partition.index]?.leader
-      if (leader === undefined) this.#marked(delivery, partition)
+      if (leader === undefined) this.#markerWritten(delivery, partition)
       else if (leader === NO_LEADER) leaderless.push(partition)
       else {
         const marker = markers.get(leader) ?? { delivery, topics: new Map<string, number[]>() }
@@ -143,7 +143,7 @@ export class MarkerDelivery implements Disposable {
     }
     for (const [leader, marker] of markers) this.#enqueue(leader, marker)
     if (leaderless.length > 0) this.#routeLater(delivery, leaderless)
-    this.#endIfMarked(delivery)
+    this.#endIfAllWritten(delivery)
   }
 
   #routeLater(delivery: Delivery, partitions: readonly TopicPartition[]): void {
@@ -201,26 +201,26 @@ export class MarkerDelivery implements Disposable {
     for (const { name, partitions } of result?.topics ?? []) {
       for (const row of partitions) rows.set(partitionKey(name, row.partitionIndex), row)
     }
-    const again: TopicPartition[] = []
+    const toRetry: TopicPartition[] = []
     for (const [topic, indexes] of topics) {
       for (const index of indexes) {
         const row = rows.get(partitionKey(topic, index))
         const error = row && errorName(row.errorCode)
         if (error === 'TRANSACTION_COORDINATOR_FENCED') return this.#abandon(delivery)
         if (row?.hasNextBegun === true) delivery.nextOpenAt.push({ topic, index })
-        if (error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH') this.#marked(delivery, { topic, index })
-        else again.push({ topic, index })
+        if (error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH') this.#markerWritten(delivery, { topic, index })
+        else toRetry.push({ topic, index })
       }
     }
-    if (again.length > 0) this.#routeLater(delivery, again)
-    this.#endIfMarked(delivery)
+    if (toRetry.length > 0) this.#routeLater(delivery, toRetry)
+    this.#endIfAllWritten(delivery)
   }
 
-  #marked(delivery: Delivery, { topic, index }: TopicPartition): void {
+  #markerWritten(delivery: Delivery, { topic, index }: TopicPartition): void {
     delivery.left.delete(partitionKey(topic, index))
   }
 
-  #endIfMarked(delivery: Delivery): void {
+  #endIfAllWritten(delivery: Delivery): void {
     if (delivery.isOver || delivery.left.size > 0) return
     this.#options.probes?.reach('transaction.markers-delivered')
     // Complete the transaction first, so that a waiting request sees the completed state.

@@ -45,10 +45,10 @@ async function resultAt(parts: MarkingParts, { topic, index }: TopicPartition, m
   const partition = topicId === undefined ? undefined : parts.partitions.find(topicId, index)
   if (partition === undefined) return { errorCode: errorCode('UNKNOWN_TOPIC_OR_PARTITION') }
   const isNextOpen = partition.transactions.isNextOpen(marker)
-  const marked = mark(parts, partition, marker)
+  const written = writeMarker(parts, partition, marker)
   // Treat a mirror partition as empty, because it contains no transactions of this cluster.
   const endOffset = partition.rules.isMirror ? 0 : partition.logEndOffset
-  const error = await marked.then(() => 'NONE' as const, forCoordinator)
+  const error = await written.then(() => 'NONE' as const, forCoordinator)
   const isFinal = error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH'
   assert(
     !isFinal || partition.highWatermark >= endOffset,
@@ -62,7 +62,11 @@ async function resultAt(parts: MarkingParts, { topic, index }: TopicPartition, m
  * error is also returned only once the state that causes it is committed. The group coordinator already waits in this way for all of its
  * responses.
  */
-async function mark({ groups }: MarkingParts, partition: Partition, requested: TransactionMarker): Promise<unknown> {
+async function writeMarker(
+  { groups }: MarkingParts,
+  partition: Partition,
+  requested: TransactionMarker,
+): Promise<unknown> {
   const marker = partition.transactions.marking(requested)
   if (partition.topicName === OFFSETS_TOPIC) return await groups.endTransaction(partition.index, marker)
   const waiter = new PromiseWaiter()

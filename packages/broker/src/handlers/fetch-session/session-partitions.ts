@@ -71,7 +71,7 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
   highWatermark = -1
   logStartOffset = -1
   /** The position in the serving order. The partition with the lowest number is served first. */
-  turn: number
+  readOrder: number
   /** The number of bytes that a delayed fetch has accumulated in this partition so far. */
   foundBytes = 0
   /** The position in the latest sessionless request. */
@@ -90,10 +90,10 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
   #caughtUpMs = Number.NEGATIVE_INFINITY
   #sentAfterMs = Number.NEGATIVE_INFINITY
 
-  constructor(session: SessionPartitions, requested: FetchPartition, turn: number) {
+  constructor(session: SessionPartitions, requested: FetchPartition, readOrder: number) {
     this.#session = session
     this.requested = requested
-    this.turn = turn
+    this.readOrder = readOrder
   }
 
   get isFollower(): boolean {
@@ -192,7 +192,7 @@ export class SessionPartitions {
   #reader: FetchReader | null = null
   /** Whether no further fetch will arrive. */
   #isOver = false
-  #lastTurn = 0
+  #nextReadOrder = 0
   lastFetchMs = Number.NEGATIVE_INFINITY
   /**
    * The time at which the second-to-last fetch ended. A follower continues a session only after it has received the previous response, so
@@ -244,7 +244,7 @@ export class SessionPartitions {
       if (!isSameRequest(partition.requested, requested)) this.#update(partition, requested)
       if (partition.position >= 0 && listed[partition.position] === partition) continue
       partition.position = listed.push(partition) - 1
-      partition.turn = this.#lastTurn++
+      partition.readOrder = this.#nextReadOrder++
     }
     if (listed.length < this.#all.size) {
       for (const partition of this.listed)
@@ -254,7 +254,7 @@ export class SessionPartitions {
   }
 
   #add(requested: FetchPartition): SessionPartition {
-    const partition = new SessionPartition(this, requested, this.#lastTurn++)
+    const partition = new SessionPartition(this, requested, this.#nextReadOrder++)
     this.#all.set(topicOf(requested), requested.partition, partition)
     this.#due?.add(partition)
     return partition
@@ -314,12 +314,12 @@ export class SessionPartitions {
   /** The partitions that a fetch has to read, in the order in which they are served. */
   due(): readonly SessionPartition[] {
     const due = [...(this.#due ?? this.#all.values())]
-    return due.length > 1 ? due.sort((a, b) => a.turn - b.turn) : due
+    return due.length > 1 ? due.sort((a, b) => a.readOrder - b.readOrder) : due
   }
 
   /** Called when the partition has returned records, to move it to the end of the serving order. */
   served(partition: SessionPartition): void {
-    partition.turn = this.#lastTurn++
+    partition.readOrder = this.#nextReadOrder++
   }
 
   /** Marks the partition as idle, because the reader is caught up. Fetches skip it until it reports a change. */

@@ -33,11 +33,11 @@ function roundRobinAssignor(members: readonly AssignorMember[], counts: Partitio
   const ordered = inOrder(members)
   const subscribers = new Subscribers(ordered)
   const isWanted = new Map(Array.from(counts.keys(), (topic) => [topic, subscribers.of(topic).length > 0]))
-  let turn = 0
+  let counter = 0
   for (const topicPartition of allPartitions(counts)) {
     if (isWanted.get(topicPartition.topic) !== true) continue
-    while (!subscribers.has(ordered[turn % ordered.length]!, topicPartition.topic)) turn++
-    shares.get(ordered[turn++ % ordered.length]!.memberId)!.push(topicPartition)
+    while (!subscribers.has(ordered[counter % ordered.length]!, topicPartition.topic)) counter++
+    shares.get(ordered[counter++ % ordered.length]!.memberId)!.push(topicPartition)
   }
   return shares
 }

@@ -40,8 +40,8 @@ const NO_READER: Reader = { concurrency: 1, callsHandlers: false, isKeyed: false
 export interface Merging {
   /** Small batches of a partition are merged up to this many records. 0 disables merging. */
   readonly recordsMax: number
-  /** Whether to merge only the batches of the partition's current turn, which leaves the order of the records as it is. */
-  readonly isWithinTurn?: boolean
+  /** Whether to merge only the batches of the current visit to the partition, which leaves the order of the records as it is. */
+  readonly isWithinVisit?: boolean
 }
 
 export interface TakeOptions extends Merging {
@@ -197,7 +197,7 @@ export class Deliveries {
   }
 
   /** Starts delivering a batch. Returns null if none of its records can be delivered now. */
-  #begin(batch: FetchedBatch, { recordsMax, isWithinTurn = false }: Merging): Delivery | null {
+  #begin(batch: FetchedBatch, { recordsMax, isWithinVisit = false }: Merging): Delivery | null {
     const owned = this.#partitions.get(batch)
     assert(owned?.position === batch.position, 'The fetcher must return batches only for owned partitions')
     const wait = this.#waitBefore(owned)
@@ -208,7 +208,7 @@ export class Deliveries {
     }
     // A retried batch is not merged with further batches, so that its attempts can be counted.
     const isAlone = recordsMax === 0 || owned.progress.hasRest
-    const due = isAlone ? batch : this.#fetcher.join(batch, recordsMax, { isWithinTurn })
+    const due = isAlone ? batch : this.#fetcher.join(batch, recordsMax, { isWithinVisit })
     const delivery = Delivery.begin(owned, { batch: due, session: this.#session, onLateWork: this.#onLateWork })
     if (delivery === null) this.#fetcher.release(batch)
     else {

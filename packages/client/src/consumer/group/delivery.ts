@@ -129,7 +129,7 @@ export class Delivery extends Work {
     return record
   }
 
-  /** Reads the clock for `hasExpired`. Between two records, the reader's turn does that instead. */
+  /** Reads the clock for `hasExpired`. Between two records, `yieldIfDue` does that instead. */
   checkSession(): void {
     this.#session.check()
   }

@@ -23,7 +23,7 @@ export interface HandlersOptions extends CallSettings {
   /** Whether the consumer commits automatically. */
   readonly isAutoCommitted: boolean
   /** Called between records, and reads the clock. Returns a promise if the reader must yield to the event loop. */
-  readonly turn: () => Promise<void> | null
+  readonly yieldIfDue: () => Promise<void> | null
 }
 
 export class Handlers {
@@ -36,9 +36,9 @@ export class Handlers {
     this.options = options
   }
 
-  /** Calls the handler for each record, directly after the reader's turn. Rejects if an error is fatal to `forEach`. */
+  /** Calls the handler for each record, directly after `yieldIfDue`. Rejects if an error is fatal to `forEach`. */
   async records(delivery: Delivery, handler: Handler<ConsumerRecord>): Promise<void> {
-    const { retries, turn } = this.options
+    const { retries, yieldIfDue } = this.options
     let caller: Caller | null = null
     let lastScope: object | null = null
     let next: Promise<void> | null = null
@@ -64,12 +64,12 @@ export class Handlers {
         }
         call.end()
         // One reading of the clock serves the end of this record and the start of the next.
-        next = turn()
+        next = yieldIfDue()
         call.returned()
       } catch (error) {
         call.end()
         if (await retries.retryOrDeadLetter({ call, error, record })) return
-        next = turn()
+        next = yieldIfDue()
       } finally {
         caller.call = null
       }

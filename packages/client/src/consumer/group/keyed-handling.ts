@@ -45,9 +45,9 @@ export class KeyedHandling {
 
   /** Resolves when all handlers have finished. Rejects with an error that is fatal to `forEach`. */
   async run(): Promise<void> {
-    const { retries, turn } = this.#options.handlers.options
+    const { retries, yieldIfDue } = this.#options.handlers.options
     for (let claim = this.#claim(); claim !== null || this.#laneCount > 0; claim = this.#claim()) {
-      const waiting = claim === null ? this.#lanesChanged.wait() : turn()
+      const waiting = claim === null ? this.#lanesChanged.wait() : yieldIfDue()
       if (waiting !== null) await waiting
       if (claim !== null) void this.#runLane(claim)
     }
@@ -85,7 +85,7 @@ export class KeyedHandling {
     }
   }
 
-  /** Handles records, beginning with this one, until none is ready or a handler fails. Called directly after the reader's turn. */
+  /** Handles records, beginning with this one, until none is ready or a handler fails. Called directly after `yieldIfDue`. */
   async #runLane(first: Claim): Promise<void> {
     const { handlers, handler } = this.#options
     this.#laneCount++
@@ -96,7 +96,7 @@ export class KeyedHandling {
       let turn: Promise<void> | null
       try {
         await handler(record, call)
-        turn = handlers.options.turn()
+        turn = handlers.options.yieldIfDue()
         call.returned()
       } catch (error) {
         this.#failures.push({ call, error, record })

@@ -1,7 +1,8 @@
 /**
  * Sends the offset commits of one member. Commits are sent sequentially, so that an older offset never overwrites a newer one. Calls that
- * wait for their turn share one request, and each still gets the outcome of its own partitions. A commit is retried while the coordinator moves or the group rebalances, each time with the member's current identity. It is not retried after the
- * member has lost its partitions, because it would overwrite the commits of the next owners.
+ * are queued share one request, and each still gets the outcome of its own partitions. A commit is retried while the coordinator moves or
+ * the group rebalances, each time with the member's current identity. It is not retried after the member has lost its partitions, because
+ * it would overwrite the commits of the next owners.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
@@ -44,7 +45,7 @@ const MEMBER_REMOVED_ERRORS: readonly ErrorName[] = [
 
 export class OffsetCommits {
   readonly #options: OffsetCommitsOptions
-  #turn: Promise<void> = Promise.resolve()
+  #lastQueued: Promise<void> = Promise.resolve()
   /** The number of times that the member has lost its assignment. */
   #losses = 0
   #pendingCount = 0
@@ -57,7 +58,7 @@ export class OffsetCommits {
 
   /** Resolves when all pending commits have succeeded or failed. */
   get underWay(): Promise<void> {
-    return this.#turn
+    return this.#lastQueued
   }
 
   /** Called when the member has lost its partitions. Stops all retries, even for partitions that are later reassigned to this member. */
@@ -77,7 +78,7 @@ export class OffsetCommits {
       const calls = [call]
       const losses = this.#losses
       this.#waiting = canMerge && this.#pendingCount > 0 ? calls : null
-      this.#turn = this.#turn.then(async () => {
+      this.#lastQueued = this.#lastQueued.then(async () => {
         if (this.#waiting === calls) this.#waiting = null
         await (calls.length === 1 ? this.#commitAlone(call, losses) : this.#commitMerged(calls, losses))
       })

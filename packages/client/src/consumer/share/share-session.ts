@@ -133,7 +133,7 @@ export class ShareSession {
     const { backoff, ports } = this.#options.client
     while (!signal.aborted) {
       this.#isWoken = false
-      const hasSent = await this.#turn(cut)
+      const hasSent = await this.#sendNext(cut)
       this.#isAcknowledging = false
       this.#responses.notifyAll()
       if (!hasSent) {
@@ -173,7 +173,7 @@ export class ShareSession {
   }
 
   /** Sends the next request. Returns false if there was nothing to send. */
-  async #turn(signal: AbortSignal): Promise<boolean> {
+  async #sendNext(signal: AbortSignal): Promise<boolean> {
     const { acknowledgements } = this.records
     const { nodeId, priorities } = this.#options
     const led = this.#options.partitions()

@@ -63,8 +63,8 @@ export function topicsOf({ memberMetadata }: GroupMember): string[] | null {
 }
 
 /**
- * Deals the partitions to the members in turn. A topic goes only to its subscribers, and the topics of all members are dealt, so that no
- * partition is left unread while a deployment changes the subscription.
+ * Deals the partitions to the members round-robin. A topic goes only to its subscribers, and the topics of all members are dealt, so that
+ * no partition is left unread while a deployment changes the subscription.
  */
 const roundRobin: PartitionAssigner = ({ cluster }) => ({
   name: 'RoundRobinAssigner',
@@ -80,12 +80,12 @@ const roundRobin: PartitionAssigner = ({ cluster }) => ({
         assignment: Object.create(null) as Assignment,
       }))
       .sort((a, b) => (a.memberId < b.memberId ? -1 : 1))
-    let turn = 0
+    let counter = 0
     for (const topic of new Set([...topics, ...shares.flatMap((share) => [...share.topics])])) {
       if (!shares.some((share) => share.topics.has(topic))) continue
       for (const { partitionId } of cluster.findTopicPartitionMetadata(topic)) {
-        while (!shares[turn % shares.length]!.topics.has(topic)) turn++
-        const { assignment } = shares[turn++ % shares.length]!
+        while (!shares[counter % shares.length]!.topics.has(topic)) counter++
+        const { assignment } = shares[counter++ % shares.length]!
         assignment[topic] ??= []
         assignment[topic].push(partitionId)
       }

@@ -120,7 +120,7 @@ class Consumer {
         config: runSettingsOf(config),
         topics: this.#topics,
         memories: new Map(),
-        turns: new Map(),
+        batchCounts: new Map(),
       },
       0,
     )

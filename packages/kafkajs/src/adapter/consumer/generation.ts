@@ -3,7 +3,7 @@
  * pauses, seeks and retries between two batches of a partition. Whatever the handler has not resolved is delivered again.
  *
  * No message is delivered while the member's session may have expired, because another member may own the partitions by then. After a
- * handler has failed, every other partition with fetched records gets a turn before the retry or the crash.
+ * handler has failed, every other partition with fetched records delivers a batch before the retry or the crash.
  */
 import { Notifier } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -81,11 +81,13 @@ export class Generation implements HandlerHost {
     return this.#options.isAssignmentCurrent()
   }
 
-  /** Starts reading the partitions that `offsets` has loaded. Those with the fewest turns are fetched first, in case of another crash. */
+  /** Starts reading the partitions that `offsets` has loaded. Those with the fewest batches are fetched first, in case of another crash. */
   start(): void {
     if (this.ending !== null) return
     this.#startedMs = this.session.connection.ports.clock.monotonicMs()
-    const partitions = [...this.offsets.partitions.values()].sort((a, b) => this.#turnsOf(a) - this.#turnsOf(b))
+    const partitions = [...this.offsets.partitions.values()].sort(
+      (a, b) => this.#batchCountOf(a) - this.#batchCountOf(b),
+    )
     this.#fetcher.add(partitions.map(({ position }) => position))
     this.applyControls()
     this.#dispatch().catch((error: unknown) => this.#fail(error))
@@ -173,7 +175,7 @@ export class Generation implements HandlerHost {
       .then(() => {
         owned.isBusy = false
         this.#tasks.delete(task)
-        if (batch !== null) this.session.turns.set(owned.key, this.#turnsOf(owned) + 1)
+        if (batch !== null) this.session.batchCounts.set(owned.key, this.#batchCountOf(owned) + 1)
         // The pauses and seeks that were requested meanwhile apply before the fetcher offers the partition's next batch.
         this.#steer(owned)
         if (batch !== null) this.#fetcher.release(batch)
@@ -276,7 +278,7 @@ export class Generation implements HandlerHost {
     owned.isBackingOff = true
     if (delayMs > 0) await ports.timers.sleep(delayMs, { signal })
     // A crash would cut short the batches in progress, whereas a retry does not disturb them.
-    await this.#giveTurns(others.filter(({ isBusy }) => final !== null || !isBusy))
+    await this.#deliverOneBatchEach(others.filter(({ isBusy }) => final !== null || !isBusy))
     signal.throwIfAborted()
     if (final !== null) return this.#options.crash(final)
     owned.isBackingOff = false
@@ -284,16 +286,19 @@ export class Generation implements HandlerHost {
   }
 
   /** Resolves when each of the partitions has finished a batch, or has none to deliver. */
-  async #giveTurns(partitions: readonly OwnedPartition[]): Promise<void> {
-    for (const [owned, turns] of partitions.map((one) => [one, this.#turnsOf(one)] as const)) {
+  async #deliverOneBatchEach(partitions: readonly OwnedPartition[]): Promise<void> {
+    for (const [owned, count] of partitions.map((one) => [one, this.#batchCountOf(one)] as const)) {
       const { position } = owned
-      while (this.#turnsOf(owned) === turns && (owned.isBusy || (!position.isPaused && this.#fetcher.holds(position))))
+      while (
+        this.#batchCountOf(owned) === count &&
+        (owned.isBusy || (!position.isPaused && this.#fetcher.holds(position)))
+      )
         await this.#taskEnded.wait({ signal: this.#ended.signal })
     }
   }
 
-  #turnsOf({ key }: OwnedPartition): number {
-    return this.session.turns.get(key) ?? 0
+  #batchCountOf({ key }: OwnedPartition): number {
+    return this.session.batchCounts.get(key) ?? 0
   }
 
   /** An error of the client has outlasted the client's own retries, or cannot be retried. */

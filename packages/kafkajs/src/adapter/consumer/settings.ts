@@ -37,7 +37,7 @@ export interface Run {
   /** Has an entry for each subscribed topic from the first join on. */
   readonly memories: Map<string, TopicMemory>
   /** The number of batches that were delivered, by `partitionKey`. */
-  readonly turns: Map<string, number>
+  readonly batchCounts: Map<string, number>
 }
 
 /** What a run remembers of a topic. It does not apply to a later topic of the same name. */

@@ -7,7 +7,7 @@
  */
 type Wake = () => void
 
-export class FetchTurns {
+export class FetchQueue {
   readonly #hasRecords: () => boolean
   /** Fetches that have not checked for records since the last change. */
   readonly #waiting = new Set<Wake>()
