@@ -256,6 +256,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
           'monitoring',
           'sync',
           'system-call-filter',
+          'syncfs',
           'writeback',
         ),
         'packages/bench/src/generators',

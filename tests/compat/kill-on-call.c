@@ -10,7 +10,7 @@
 
 static const struct { const char *name; int number; } CALLS[] = {
   {"mincore", SYS_mincore}, {"memfd_create", SYS_memfd_create}, {"sendfile", SYS_sendfile}, {"cachestat", 451}, {"reboot", SYS_reboot},
-  {"socketpair", SYS_socketpair}, {"sync_file_range", SYS_sync_file_range},
+  {"socketpair", SYS_socketpair}, {"sync_file_range", SYS_sync_file_range}, {"syncfs", SYS_syncfs},
 };
 
 int main(int count, char **words) {

@@ -10,6 +10,7 @@ import {
   DescriptorBudget,
   eventLoopBusyMs,
   memoryBytesMax,
+  NodeFileSystemSync,
   NodeWriteback,
   openFilesMax,
 } from '@ottla/base/process'
@@ -58,6 +59,9 @@ export function portsFor(options: StartOptions): BrokerPorts {
     openTail: (bytesMax) => new TailBudget(bytesMax),
     openFileSender: inMemory ? undefined : () => openNodeFileSender(),
     openWriteback: inMemory ? undefined : () => new NodeWriteback(nodeBackgroundThreads, ports.logger),
+    openFileSystemSync: inMemory
+      ? undefined
+      : (path) => new NodeFileSystemSync(path, { ...ports, threads: nodeBackgroundThreads }),
     openGssapi,
     addressOf: listenAddress,
     residentBytes: () => process.memoryUsage.rss(),

@@ -1,7 +1,7 @@
 /** The options with which an application or the command line starts a broker, and the resulting configuration. */
 
 import type { ProviderSources, Random } from '@ottla/base'
-import type { BlockingDisk, Disk, Writeback } from '@ottla/base/disk'
+import type { BlockingDisk, Disk, FileSystemSync, SharedSyncLimits, Writeback } from '@ottla/base/disk'
 import type { Gssapi } from '@ottla/base/gssapi'
 import type { HttpHandler, HttpRequest, HttpResponse } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
@@ -205,6 +205,10 @@ export interface BrokerPorts {
   readonly openFileSender?: (() => OpenedFileSender) | undefined
   /** Opens the port that starts the writeback of segments early. The broker disposes it. Absent if the storage is in memory. */
   readonly openWriteback?: (() => Writeback & AsyncDisposable) | undefined
+  /** Opens the port that syncs the whole file system of this regular file. The broker disposes it. Absent if the storage is in memory. */
+  readonly openFileSystemSync?: ((anchorPath: string) => FileSystemSync) | undefined
+  /** Overrides in tests when that port is used. */
+  readonly sharedSyncLimits?: SharedSyncLimits
   /** Opens the system's Kerberos library. The caller disposes it. */
   readonly openGssapi: () => Promise<Gssapi>
   /** Overrides the journal's limits in tests. See `Journal`. */

@@ -3,6 +3,7 @@
  * a clock, and all share one network and one metadata store. Machines can crash, restart and be partitioned. The code of a killed process
  * has no further effect.
  */
+
 import { assert, seededRandom } from '@ottla/base'
 import type { MemoryDisk } from '@ottla/base/disk'
 import { MemoryNetwork } from '@ottla/base/network'
@@ -12,6 +13,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryFileSender } from '@ottla/base/testing/memory-file-sender.ts'
 import type { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import { smallSharedSyncLimits } from '@ottla/base/testing/shared-sync-limits.ts'
 import { EventLoopThreads } from '@ottla/base/threads'
 import { Broker } from '@ottla/broker'
 import { loadedApis } from '@ottla/broker/testing/loaded-apis.ts'
@@ -256,6 +258,7 @@ export class SimulatedCluster implements AsyncDisposable {
         },
         openTail: () => tail,
         openFileSender: this.#fileSenderOf(machine),
+        ...this.#sharedSyncsOf(machine, incarnation),
         journalLimits: { ...JOURNAL_LIMITS, ...this.#options.journalLimits },
         openThreads: (ports) => new EventLoopThreads({ ...ports, disk: threadDisk }),
         memoryBytesMax: () => MEMORY_BYTES,
@@ -268,6 +271,15 @@ export class SimulatedCluster implements AsyncDisposable {
         openObjects: async () => objects,
       },
     })
+  }
+
+  #sharedSyncsOf({ id, incarnations, disk }: Machine, incarnation: Incarnation) {
+    const { seed, trial } = this.#options
+    if (trial?.has('syncfs', 4) !== true) return {}
+    return {
+      openFileSystemSync: (path: string) => incarnation.disk.adopt(disk.openFileSystemSync(path)),
+      sharedSyncLimits: smallSharedSyncLimits(seededRandom(`shared syncs ${incarnations} of ${id} in ${seed}`)),
+    }
   }
 
   #fileSenderOf({ id, incarnations }: Machine): (() => OpenedFileSender) | undefined {

@@ -7,7 +7,7 @@
  */
 import { assert } from '@ottla/base'
 import type { Disk, SyncedFile, SyncQueue } from '@ottla/base/disk'
-import { noteFailedSync } from './files/failed-sync-file.ts'
+import { syncPathOrNote } from './files/failed-sync-file.ts'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
 import { PARTITION_METADATA_NAME } from './files/partition-metadata.ts'
 import { isDiskFull } from './log-errors.ts'
@@ -88,46 +88,35 @@ export class UnsyncedFiles {
 
   /** Fsyncs the files, the segments and the changed directory entries. All batches below `offset` are already durable. */
   sync(offset: number): Promise<void> {
-    const { directory, leaderEpochs } = this.#options
+    const { disk, syncs, directory, leaderEpochs } = this.#options
     const paths = this.#paths
     const segments = this.#segments
     const owner = this.#isOwnerChanged ? [`${directory}/${PARTITION_METADATA_NAME}`] : []
+    // A producer's ordinary round must not wait for the dirty pages of other logs.
+    const isAlone = paths.length === 0 && !this.#areNamesChanged
     this.#paths = []
     this.#segments = []
     this.#isOwnerChanged = false
     for (const segment of segments) segment.unsynced = false
+    const syncFile = (path: string): Promise<void> => syncPathOrNote(path, { disk, syncs, directory, offset })
     return allEnded([
       ...(this.#areNamesChanged || leaderEpochs.isDirty ? [this.#syncNames()] : []),
-      ...paths.map((path) => this.#syncFile(path, offset)),
-      ...segments.map((segment) => this.syncSegment(segment, offset)),
-      ...owner.map((path) => this.#syncFile(path, offset)),
+      ...paths.map(syncFile),
+      ...segments.map((segment) => this.syncSegment(segment, offset, { isAlone })),
+      ...owner.map(syncFile),
     ])
   }
 
   /** Makes one segment durable. If that happens outside a sync round, the next round fsyncs it again. See `sync` for `offset`. */
-  syncSegment(segment: Segment, offset: number): Promise<void> {
-    return this.#syncOrNote(segment.logPath, offset, () => (segment.isRetired ? null : pinned(segment)))
-  }
-
-  /** A file that the log has removed meanwhile, such as an old snapshot, needs no fsync. */
-  #syncFile(path: string, offset: number): Promise<void> {
-    const { disk } = this.#options
-    return this.#syncOrNote(path, offset, () => {
-      if (!disk.exists(path)) return null
-      const file = disk.open(path)
-      return { file, release: () => file.close() }
+  syncSegment(segment: Segment, offset: number, { isAlone = true } = {}): Promise<void> {
+    const { disk, syncs, directory } = this.#options
+    const open = (): SyncedFile | null => (segment.isRetired ? null : pinned(segment))
+    const syncing = syncPathOrNote(segment.logPath, { disk, syncs, directory, offset, open, isAlone })
+    if (isAlone) return syncing
+    // A shared sync does not call `open`. The log adds nothing to the journal during a round of its own.
+    return syncing.then(() => {
+      segment.isInJournal = false
     })
-  }
-
-  /** A failure is recorded immediately, because the process may be killed while the other fsyncs hang. */
-  async #syncOrNote(path: string, offset: number, open: () => SyncedFile | null): Promise<void> {
-    const { disk, directory, syncs } = this.#options
-    try {
-      await syncs.syncUnopened(path, open)
-    } catch (error) {
-      noteFailedSync(disk, directory, offset)
-      throw error
-    }
   }
 
   async #syncNames(): Promise<void> {

@@ -10,8 +10,10 @@ export {
   type DiskFile,
   type FileStat,
 } from './disk.ts'
+export type { FileSystemSync } from './file-system-sync.ts'
 export type { DiskOperation } from './memory-device.ts'
 export { MemoryDisk } from './memory-disk.ts'
 export { NodeDisk } from './node-disk.ts'
+export type { SharedSyncLimits } from './shared-syncs.ts'
 export { type SyncedFile, type SyncProgress, SyncQueue } from './sync-queue.ts'
 export type { Writeback } from './writeback.ts'

@@ -18,6 +18,7 @@ const IS_CHANGING = {
   remove: true,
   makeDirectory: true,
   syncDirectory: true,
+  syncFileSystem: true,
   open: false,
   read: false,
   list: false,
@@ -60,6 +61,8 @@ export class MemoryDevice {
   boot = 0
   /** The number of mutating operations so far. */
   operations = 0
+  /** The number of times that pages of a file were lost. */
+  failedWritebacks = 0
   readonly #random: Random | null
   readonly #syncDelay: SyncDelay | null
   readonly #faults: DiskFault[] = []
@@ -78,6 +81,15 @@ export class MemoryDevice {
 
   failNext(fault: DiskFault): void {
     this.#faults.push(fault)
+  }
+
+  /** The injected faults that wait for an fsync. */
+  get syncFaults(): DiskFault[] {
+    return this.#faults.filter(({ operation }) => operation === 'sync' || operation === 'syncDirectory')
+  }
+
+  forgetFault(fault: DiskFault): void {
+    this.#faults.splice(this.#faults.indexOf(fault), 1)
   }
 
   /** Removes the injected faults that have not been triggered yet. */

@@ -118,17 +118,20 @@ export class MemoryDirectories<File extends object> {
       for (const directory of change.directories) concerned.add(directory)
       due.add(change)
     }
+    return this.#syncOf(due)
+  }
+
+  /** Like `beginSync`, for all directories. */
+  beginSyncAll(): () => void {
+    return this.#syncOf(new Set(this.#pending))
+  }
+
+  #syncOf(due: ReadonlySet<PendingChange<File>>): () => void {
     return () => {
       // Another sync may have made some of the changes durable meanwhile.
       for (const change of this.#pending) if (due.has(change)) change.apply()
       this.#pending = this.#pending.filter((change) => !due.has(change))
     }
-  }
-
-  /** Makes all directory entries durable. */
-  syncAll(): void {
-    for (const change of this.#pending) change.apply()
-    this.#pending = []
   }
 
   crash(random: Random): void {

@@ -22,9 +22,11 @@ import {
   DiskError,
   type FileStat,
 } from './disk.ts'
+import type { FileSystemSync } from './file-system-sync.ts'
 import { type DiskFault, MemoryDevice, type SyncDelay } from './memory-device.ts'
 import { MemoryDirectories, missing, NameDirectory } from './memory-directories.ts'
 import { MemoryFile, MemoryFileHandle } from './memory-file.ts'
+import { MemoryFileSystemSync } from './memory-file-system-sync.ts'
 
 export interface MemoryDiskOptions {
   readonly random?: Random
@@ -162,6 +164,11 @@ export class MemoryDisk implements BlockingDisk {
 
   // The members below are for tests.
 
+  /** The whole disk is one file system. `path` selects the faults and delays of its syncs. */
+  openFileSystemSync(path: string): FileSystemSync {
+    return new MemoryFileSystemSync(path, { device: this.#device, names: this.#names })
+  }
+
   /** Crashes and restarts the machine. Open file handles become stale. */
   crash(): void {
     assert(this.#random !== null, 'Simulating a disk crash requires a random source')
@@ -208,7 +215,7 @@ export class MemoryDisk implements BlockingDisk {
 
   /** Makes all current directory entries and file contents durable, to set up the initial state of a test. */
   syncAll(): void {
-    this.#names.syncAll()
+    this.#names.beginSyncAll()()
     for (const file of this.#names.files()) file.beginSync()()
   }
 

@@ -15,6 +15,8 @@ export class MemoryFile {
   readonly #bytes: CrashableBytes | ChunkedBytes
   #handles = 0
   #isNamed = true
+  /** The code of a failed writeback that has not been reported yet. */
+  #writebackError: string | null = null
 
   constructor(device: MemoryDevice, random: Random | null, nowMs: number) {
     this.#device = device
@@ -61,7 +63,20 @@ export class MemoryFile {
     return () => bytes.synced(sealed)
   }
 
+  /** Loses the unsynced pages outside an fsync. */
+  writebackFailed(code: string): void {
+    this.syncFailed()
+    this.#writebackError = code
+  }
+
+  takeWritebackError(): string | null {
+    const code = this.#writebackError
+    this.#writebackError = null
+    return code
+  }
+
   syncFailed(): void {
+    this.#device.failedWritebacks++
     if (this.#bytes instanceof CrashableBytes) this.#bytes.syncFailed()
   }
 
@@ -73,6 +88,7 @@ export class MemoryFile {
   crash(): void {
     assert(this.#bytes instanceof CrashableBytes, 'Simulating a disk crash requires a random source')
     this.#bytes.crash()
+    this.#writebackError = null
   }
 
   /** Drops the handles of a process that has exited. Requires that the file still has a directory entry. */
@@ -145,7 +161,7 @@ export class MemoryFileHandle implements DiskFile {
 
   async sync(): Promise<void> {
     try {
-      await this.#perform('sync', () => this.#options.device.endSync(this.path, this.#file.beginSync()))
+      await this.#perform('sync', () => this.#options.device.endSync(this.path, this.#beginSync()))
     } catch (error) {
       this.#syncFailed(error)
       throw error
@@ -154,11 +170,17 @@ export class MemoryFileHandle implements DiskFile {
 
   syncNow(): void {
     try {
-      this.#perform('sync', () => this.#file.beginSync()())
+      this.#perform('sync', () => this.#beginSync()())
     } catch (error) {
       this.#syncFailed(error)
       throw error
     }
+  }
+
+  #beginSync(): () => void {
+    const code = this.#file.takeWritebackError()
+    if (code !== null) throw new DiskError(`Cannot sync "${this.path}": injected ${code}`, code)
+    return this.#file.beginSync()
   }
 
   truncate(size: number): void {

@@ -8,13 +8,17 @@
  *
  * Each log directory has its own concurrency limit, because it may be on a separate disk. So a slow disk delays neither the files of other
  * directories nor the event loop.
+ *
+ * After `shareBursts`, one sync of the file system may stand in for many fsyncs (shared-syncs.ts).
  */
 import { dirname } from 'node:path'
 import { assert } from '../assert.ts'
 import { BoundedQueue } from '../bounded-queue.ts'
 import { Counter } from '../counters.ts'
 import { type Deferred, deferred } from '../deferred.ts'
+import { nextTurn } from '../time/timers.ts'
 import { type Disk, DiskError, type DiskFile } from './disk.ts'
+import { SharedSyncs, type SharedSyncsOptions } from './shared-syncs.ts'
 
 /**
  * The default limit on concurrent fsyncs. The remainder of libuv's 16 threads stays available for reading old records and deleting files.
@@ -57,6 +61,7 @@ interface Lane {
   isInBackground: boolean
   running: number
   readonly progress: { started: number; ended: number }
+  shared: SharedSyncs | null
 }
 
 export class SyncQueue {
@@ -84,7 +89,34 @@ export class SyncQueue {
     this.#lanes = directories.map((directory) => {
       const queue = () => new BoundedQueue<Task>({ lengthMax: WAITING_MAX })
       const progress = { started: 0, ended: 0 }
-      return { directory, waiting: queue(), background: queue(), isInBackground: false, running: 0, progress }
+      return {
+        directory,
+        waiting: queue(),
+        background: queue(),
+        isInBackground: false,
+        running: 0,
+        progress,
+        shared: null,
+      }
+    })
+  }
+
+  /** Lets bursts of fsyncs in this directory share syncs of its file system, each of which counts as one fsync. */
+  shareBursts(directory: string, options: SharedSyncsOptions): void {
+    const lane = this.#laneOf(directory)
+    lane.shared = new SharedSyncs(options, {
+      gathered: async () => {
+        await nextTurn(options.timers)
+        if (lane.waiting.length === 0) return
+        // Wait behind the queued renames, because each is followed by an fsync of its directory.
+        await this.#request(Symbol(directory), directory, () => nextTurn(options.timers))
+      },
+      onStarted: () => void lane.progress.started++,
+      onEnded: (verdicts) => {
+        lane.progress.ended++
+        if (verdicts.length > 0) this.syncs.add()
+        this.failures.add(verdicts.filter((verdict) => verdict === 'failed').length)
+      },
     })
   }
 
@@ -113,9 +145,21 @@ export class SyncQueue {
   /**
    * Like `sync`, but the file holds no descriptor while it waits: `open` is called when the fsync begins, and returns null if none is needed
    * any more. Requests are not shared, so the caller must request one fsync of a file at a time.
+   *
+   * `open` is not called if a sync of the file system covers the file. With `isAlone`, the file never waits for such a sync.
    */
-  syncUnopened(path: string, open: () => SyncedFile | null): Promise<void> {
+  syncUnopened(path: string, open: () => SyncedFile | null, { isAlone = false } = {}): Promise<void> {
     this.requests.add()
+    const fsync = (): Promise<void> => this.#openAndSync(path, open)
+    return isAlone ? fsync() : this.#sharedOr(path, fsync)
+  }
+
+  /** See `SharedSyncs.sync`. */
+  #sharedOr(path: string, fsync: () => Promise<void>, prepare?: () => void): Promise<void> {
+    return this.#laneOf(path).shared?.sync(path, fsync, prepare) ?? fsync()
+  }
+
+  #openAndSync(path: string, open: () => SyncedFile | null): Promise<void> {
     return this.#request(Symbol(path), path, async () => {
       const opened = open()
       if (opened === null) return
@@ -149,6 +193,10 @@ export class SyncQueue {
    * returns false by then.
    */
   syncNamesLater(directory: string, isNeeded: () => boolean): Promise<void> {
+    return this.#sharedOr(directory, () => this.#syncInBackground(directory, isNeeded))
+  }
+
+  #syncInBackground(directory: string, isNeeded: () => boolean): Promise<void> {
     const lane = this.#laneOf(directory)
     const sync = this.#counted(() => this.#disk.syncNames(directory))
     const run = async (): Promise<void> => {
@@ -181,8 +229,11 @@ export class SyncQueue {
     assert(!this.#replacing.has(path), `"${path}" is already being replaced`)
     this.#replacing.add(path)
     const temporary = `${path}.tmp`
+    const write = (): SyncedFile => this.#writeNew(temporary, content)
+    const fsync = (): Promise<void> => this.#openAndSync(temporary, write)
+    this.requests.add()
     try {
-      await this.syncUnopened(temporary, () => this.#writeNew(temporary, content))
+      await this.#sharedOr(temporary, fsync, () => write().release())
       await this.#request(Symbol(temporary), path, () => this.#disk.replaceName(temporary, path))
     } catch (error) {
       // After a failed sync the kernel may treat the lost pages as clean. Remove the file, so that the next attempt uses a new one.
@@ -216,7 +267,7 @@ export class SyncQueue {
 
   #countedSync(key: DiskFile | string, path: string, sync: () => Promise<void>): Promise<void> {
     this.requests.add()
-    return this.#request(key, path, this.#counted(sync))
+    return this.#sharedOr(path, () => this.#request(key, path, this.#counted(sync)))
   }
 
   #counted(sync: () => Promise<void>): () => Promise<void> {

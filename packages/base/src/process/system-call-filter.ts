@@ -14,6 +14,7 @@ const NUMBERS = {
   sendfile: { x64: 40, arm64: 71 },
   sendto: { x64: 44, arm64: 206 },
   sync_file_range: { x64: 277, arm64: 84 },
+  syncfs: { x64: 306, arm64: 267 },
   cachestat: { x64: 451, arm64: 451 },
 } as const
 

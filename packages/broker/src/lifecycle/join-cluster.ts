@@ -2,10 +2,12 @@
  * The steps by which a broker joins its cluster. It registers, claims its log directories, opens the logs, and publishes their data
  * generation. Each step depends on the previous step.
  */
+
 import type { Disk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import { BROKER_KEYS, type BrokerConfig, items, KERBEROS_RULES } from '@ottla/config'
 import { type BrokerRegistration, endpointOf, newUuid, supportsJournal } from '@ottla/metadata'
+import { META_PROPERTIES_NAME } from '@ottla/storage'
 import type { RegisterBroker } from '../cluster/commands/controller-client.ts'
 import { publishedAuditSettings } from '../cluster/controller/audit-topic.ts'
 import { INTACT_LOGS_MAX, missingDirectories, outdatedDirectories } from '../cluster/controller/broker-plans.ts'
@@ -174,10 +176,13 @@ export async function openLogs({
   for (const directory of directories) directory.identify({ clusterId, nodeId: brokerId })
   // If the feature level is raised later, this default changes at the next startup.
   current.setDefault('log.journal', `${supportsJournal(current.image.features)}`)
-  // The switch of sendfile covers this call too, because both need a child process under a system call filter.
-  const writeback = current.config.boolean('socket.sendfile.enable')
-    ? afterLogs.use(ports.openWriteback?.())
-    : undefined
+  // The switch of sendfile covers these calls too, because all need a child process under a system call filter.
+  const usesFfi = current.config.boolean('socket.sendfile.enable')
+  const writeback = usesFfi ? afterLogs.use(ports.openWriteback?.()) : undefined
+  for (const { path } of usesFfi ? directories : []) {
+    const fileSystem = afterLogs.use(ports.openFileSystemSync?.(`${path}/${META_PROPERTIES_NAME}`))
+    if (fileSystem) storage.syncs.shareBursts(path, { ...ports, fileSystem, limits: ports.sharedSyncLimits })
+  }
   const isOn = current.config.boolean('log.journal')
   const journal = { ...ports, ...ports.journalLimits, isOn, directories, writeback }
   ports.probes?.reach('broker.opening-logs')

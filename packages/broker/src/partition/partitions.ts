@@ -56,8 +56,8 @@ export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
   readonly onLogClosed?: () => void
 }
 
-/** The maximum number of logs that are closed concurrently, because closing a log opens a few files. */
-const CLOSING_MAX = 64
+/** The maximum number of logs that are closed concurrently. They share their syncs, and hold no further descriptors while they wait. */
+const CLOSING_MAX = 256
 
 export class Partitions implements AsyncDisposable {
   readonly #options: PartitionsOptions

@@ -19,6 +19,7 @@ import { RANGE_BUGS } from './range-bugs.ts'
 import { SAFEGUARD_BUGS } from './safeguard-bugs.ts'
 import { STRAY_BUGS } from './stray-bugs.ts'
 import { STREAMS_BUGS } from './streams-bugs.ts'
+import { SYNCFS_BUGS } from './syncfs-bugs.ts'
 import { TIERED_BUGS } from './tiered-bugs.ts'
 
 const FOLLOWER_ROLE = 'broker/src/partition/follower/follower-role.ts'
@@ -989,6 +990,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...HISTORY_BUGS,
   ...STRAY_BUGS,
   ...JOURNAL_BUGS,
+  ...SYNCFS_BUGS,
   ...KAFKAJS_BUGS,
   ...LINK_BUGS,
   ...MISTAKE_BUGS,

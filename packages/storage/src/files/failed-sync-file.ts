@@ -7,7 +7,7 @@
  * offset from which the log may not be durable. This file needs no fsync, because a power failure that loses the file also loses the pages.
  * The file needs no data blocks, so it can be created on a full disk.
  */
-import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
+import { type Disk, DiskError, type DiskFile, type SyncedFile, type SyncQueue } from '@ottla/base/disk'
 import { FAILED_SYNC_SUFFIX, fileName, offsetInName } from './file-names.ts'
 
 interface SyncOptions {
@@ -39,6 +39,32 @@ export async function syncOrNote(file: DiskFile, { disk, syncs, directory, offse
     noteFailedSync(disk, directory, offset)
     throw error
   }
+}
+
+interface PathSyncOptions extends SyncOptions {
+  /** See `SyncQueue.syncUnopened` for both. By default, a file that was removed meanwhile, such as an old snapshot, needs no fsync. */
+  readonly open?: () => SyncedFile | null
+  readonly isAlone?: boolean
+}
+
+/**
+ * Like `syncOrNote`, but the file holds no descriptor while it waits. A failure is recorded immediately, because the process may be killed
+ * while the log's other fsyncs hang.
+ */
+export async function syncPathOrNote(path: string, options: PathSyncOptions): Promise<void> {
+  const { disk, syncs, directory, offset, open = () => openIfPresent(disk, path) } = options
+  try {
+    await syncs.syncUnopened(path, open, options)
+  } catch (error) {
+    noteFailedSync(disk, directory, offset)
+    throw error
+  }
+}
+
+function openIfPresent(disk: Disk, path: string): SyncedFile | null {
+  if (!disk.exists(path)) return null
+  const file = disk.open(path)
+  return { file, release: () => file.close() }
 }
 
 /**

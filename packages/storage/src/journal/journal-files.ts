@@ -219,11 +219,15 @@ export function directoriesOfLog(
 }
 
 /** Calls `act` for each item, with bounded concurrency. */
-export async function forEachLog<T>(items: IterableIterator<T>, act: (item: T) => Promise<void>): Promise<void> {
+export async function forEachLog<T>(
+  items: IterableIterator<T>,
+  act: (item: T) => Promise<void>,
+  { concurrency = CONCURRENT_LOGS_MAX } = {},
+): Promise<void> {
   const work = async (): Promise<void> => {
     for (const item of items) await act(item)
   }
-  await Promise.all(Array.from({ length: CONCURRENT_LOGS_MAX }, work))
+  await Promise.all(Array.from({ length: concurrency }, work))
 }
 
 export function ignoreDiskError(error: unknown): void {

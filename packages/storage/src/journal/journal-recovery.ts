@@ -29,6 +29,9 @@ const IDLE_RETRY_BACKOFF_MS = 30_000
 /** A replay buffers up to this many bytes of journal entries in memory, and then writes them log by log. */
 const REPLAY_WINDOW_BYTES = 32 * 1024 * 1024
 
+/** No producer uses the directory before its first replay, so this many logs can wait for the disk together, and share a sync. */
+const AFTER_CRASH = { concurrency: 512 }
+
 export interface JournalRecoveryOptions extends JournalFilesOptions {
   readonly clock: Clock
 }
@@ -180,7 +183,7 @@ async function replay(files: readonly JournalFile[], options: ReplayOptions): Pr
     windowBytes = 0
   }
   await write(window, logs)
-  await forEachLog(logs.values(), (log) => log.finish())
+  await forEachLog(logs.values(), (log) => log.finish(), logKeys === null ? AFTER_CRASH : {})
   for (const { logKey, error, hasGap } of logs.values()) {
     checkFirstJournalReplay({ logKey, error })
     if (error === null) for (const file of files) if (file.logs.delete(logKey) && hasGap) file.isDamaged = true

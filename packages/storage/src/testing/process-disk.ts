@@ -9,6 +9,7 @@ import {
   type DirectoryLock,
   DiskError,
   type FileStat,
+  type FileSystemSync,
 } from '@ottla/base/disk'
 
 /** The kind of fsync that the disk ignores: `files` for file contents, and `names` for directories. */
@@ -29,6 +30,7 @@ export class ProcessDisk implements BlockingDisk {
   readonly #isUnreadable: (path: string) => boolean
   readonly #locks: DirectoryLock[] = []
   readonly #openFiles = new Set<ProcessFile>()
+  readonly #fileSystemSyncs: FileSystemSync[] = []
   #isOver = false
 
   constructor(disk: BlockingDisk, options: ProcessDiskOptions = {}) {
@@ -42,6 +44,14 @@ export class ProcessDisk implements BlockingDisk {
   end(): void {
     this.#isOver = true
     for (const lock of this.#locks) lock.release()
+    for (const sync of this.#fileSystemSyncs) void sync[Symbol.asyncDispose]()
+  }
+
+  /** Lets the port end with the process. It is unusable on a disk that ignores fsyncs, because it would make up for them. */
+  adopt(sync: FileSystemSync): FileSystemSync {
+    this.#fileSystemSyncs.push(sync)
+    if (this.#isOver || this.#lie !== null) void sync[Symbol.asyncDispose]()
+    return sync
   }
 
   /** The underlying disk. Throws if the process has ended. */

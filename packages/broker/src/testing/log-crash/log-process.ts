@@ -5,9 +5,10 @@
  */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
-import { DiskError, MemoryDisk, SyncQueue } from '@ottla/base/disk'
+import { DiskError, MemoryDisk, type SharedSyncLimits, SyncQueue } from '@ottla/base/disk'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { smallSharedSyncLimits } from '@ottla/base/testing/shared-sync-limits.ts'
 import type { Timers } from '@ottla/base/time'
 import { OpenSegments, TailBudget } from '@ottla/storage'
 // Loads the journal before simulated time begins.
@@ -61,6 +62,8 @@ export class LogMachine {
   readonly lie: IgnoredSync | null
   /** Whether the logs use a journal. */
   readonly hasJournal: boolean
+  /** When fsyncs share a sync of the file system, or null if they never do. */
+  readonly sharedSyncLimits: SharedSyncLimits | null
   /** A separate random source for the journal, so that no key or incarnation is generated twice. */
   readonly journalRandom = seededRandom('keys')
   readonly checkpointIntervalMs: number
@@ -71,6 +74,8 @@ export class LogMachine {
     this.random = seededRandom(`ground ${seed}`)
     this.lie = options.lie ?? null
     this.hasJournal = seededRandom(`journal ${seed}`).below(4) > 0
+    const sharing = seededRandom(`shared syncs ${seed}`)
+    this.sharedSyncLimits = sharing.below(3) === 0 ? smallSharedSyncLimits(sharing) : null
     this.checkpointIntervalMs = CHECKPOINT_INTERVALS_MS[seededRandom(`checkpoints ${seed}`).below(3)]!
     this.paths = this.random.below(3) > 0 ? ['/data'] : ['/disks/1', '/disks/2']
     const delays = seededRandom(`syncs ${seed}`)
@@ -185,6 +190,11 @@ export class LogProcess {
     const random = seededRandom('directories')
     const syncs = new SyncQueue(disk, { directories: machine.paths })
     for (const path of machine.paths) this.#directories.push(LogDirectory.open(disk, path, { random, syncs }))
+    const limits = machine.sharedSyncLimits
+    for (const path of machine.paths) {
+      const fileSystem = disk.adopt(machine.disk.openFileSystemSync(path))
+      if (limits !== null) syncs.shareBursts(path, { fileSystem, limits, clock: time, timers: time })
+    }
     this.#partitions = new Partitions({
       cluster: noCluster(),
       brokerId: 1,

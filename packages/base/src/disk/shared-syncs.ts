@@ -1,0 +1,128 @@
+/**
+ * Lets a burst of fsyncs in one log directory share syncs of the whole file system, as a group commit. Thousands of logs cause such a burst
+ * when they are created, closed or recovered together. Callers wait for each step as they do for an fsync, so their order of writes holds.
+ *
+ * Invariant: a request succeeds without its own fsync only if a sync of its file system began after the request, no writeback on that file
+ * system has failed since the broker opened its logs, and the file has no earlier writeback error. In any doubt, it gets its fsync.
+ */
+import { type Deferred, deferred } from '../deferred.ts'
+import type { Clock } from '../time/clock.ts'
+import type { Timers } from '../time/timers.ts'
+import { withTimeout } from '../time/with-timeout.ts'
+import { DiskError } from './disk.ts'
+import type { FileSystemSync, SyncVerdict } from './file-system-sync.ts'
+
+export interface SharedSyncLimits {
+  /** A request belongs to a burst if at least this many paths are waiting to become durable. */
+  readonly pendingMin: number
+  /** Sharing begins with this request of a burst. A smaller burst ends sooner with fsyncs. */
+  readonly burstMin: number
+  /** The sync also writes the pages of other programs. If it takes longer than this, requests get their fsyncs until it has ended. */
+  readonly waitMsMax: number
+}
+
+const DEFAULT_LIMITS: SharedSyncLimits = { pendingMin: 16, burstMin: 128, waitMsMax: 2000 }
+/** A burst ends this long after its last request. */
+const BURST_GAP_MS_MAX = 1000
+
+export interface SharedSyncsOptions {
+  readonly fileSystem: FileSystemSync
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly limits?: SharedSyncLimits | undefined
+}
+
+/** The directory's queue of fsyncs. */
+interface Host {
+  /** Resolves when the requests that are about to be made have been made. */
+  readonly gathered: () => Promise<void>
+  readonly onStarted: () => void
+  readonly onEnded: (verdicts: readonly SyncVerdict[]) => void
+}
+
+export class SharedSyncs {
+  readonly #options: SharedSyncsOptions
+  readonly #limits: SharedSyncLimits
+  readonly #host: Host
+  /** The paths that wait for a group or an fsync. */
+  readonly #pending = new Set<string>()
+  #burstCount = 0
+  #burstEndMs = Number.NEGATIVE_INFINITY
+  #nextGroup = new Map<string, Deferred<SyncVerdict>>()
+  #isRunning = false
+  /** Whether a sync is in progress that no group waits for any more. */
+  #isOverdue = false
+
+  constructor(options: SharedSyncsOptions, host: Host) {
+    this.#options = options
+    this.#limits = options.limits ?? DEFAULT_LIMITS
+    this.#host = host
+  }
+
+  /**
+   * Makes the file or directory durable, with the next group or else with `fsync`. `prepare` is called before it joins a group. Rejects with
+   * DiskError.
+   */
+  async sync(path: string, fsync: () => Promise<void>, prepare?: () => void): Promise<void> {
+    this.#pending.add(path)
+    try {
+      const verdict = this.#countRequest() && this.#isAvailable ? await this.#join(path, prepare) : 'unknown'
+      if (verdict === 'failed') throw new DiskError(`Cannot sync "${path}": an earlier write has failed`, 'EIO')
+      if (verdict === 'unknown') await fsync()
+    } finally {
+      this.#pending.delete(path)
+    }
+  }
+
+  get #isAvailable(): boolean {
+    return this.#options.fileSystem.isUsable && !this.#isOverdue
+  }
+
+  /** Returns whether a burst is in progress that is large enough to share. */
+  #countRequest(): boolean {
+    const nowMs = this.#options.clock.monotonicMs()
+    if (nowMs > this.#burstEndMs) this.#burstCount = 0
+    if (this.#pending.size >= this.#limits.pendingMin) {
+      this.#burstCount++
+      this.#burstEndMs = nowMs + BURST_GAP_MS_MAX
+    }
+    return this.#burstCount >= this.#limits.burstMin
+  }
+
+  #join(path: string, prepare?: () => void): Promise<SyncVerdict> {
+    prepare?.()
+    const verdict = this.#nextGroup.get(path) ?? deferred<SyncVerdict>()
+    this.#nextGroup.set(path, verdict)
+    if (!this.#isRunning) void this.#runGroups()
+    return verdict.promise
+  }
+
+  async #runGroups(): Promise<void> {
+    this.#isRunning = true
+    while (this.#nextGroup.size > 0) {
+      await this.#host.gathered()
+      const group = this.#nextGroup
+      this.#nextGroup = new Map()
+      this.#host.onStarted()
+      const isSynced = this.#isAvailable && (await this.#syncInTime(group.size))
+      // The check consumes errors, so it has no timeout.
+      const verdicts = isSynced ? await this.#options.fileSystem.check([...group.keys()]) : []
+      this.#host.onEnded(verdicts)
+      for (const [index, { resolve }] of [...group.values()].entries()) resolve(verdicts[index] ?? 'unknown')
+    }
+    this.#isRunning = false
+  }
+
+  #syncInTime(fileCount: number): Promise<boolean> {
+    const { fileSystem, timers } = this.#options
+    const syncing = fileSystem.sync(fileCount)
+    const onTimeout = (): boolean => {
+      this.#isOverdue = true
+      void syncing.then(() => {
+        this.#isOverdue = false
+      })
+      return false
+    }
+    return withTimeout(() => syncing, { timers, timeoutMs: this.#limits.waitMsMax, onTimeout })
+  }
+}
