@@ -3,7 +3,6 @@ import { errorMessageOf } from '@ottla/base'
 import { processCpuMs, systemClock, systemTimers } from '@ottla/base/time'
 import { waitUntil } from '../../../../tests/support/wait-until.ts'
 import { interruption } from '../interruption.ts'
-import { storesOf } from '../systems/tls.ts'
 import type { Workbench } from '../workbench.ts'
 import { Cluster, type ClusterFigures, type PartitionState } from './cluster.ts'
 import type { Audit } from './ledger.ts'
@@ -58,7 +57,7 @@ export async function runDrill(system: DrillSystem, options: DrillOptions): Prom
     await bench.sync()
     const nodes = await system.prepare(stack)
     const cluster = stack.use(new Cluster(nodes))
-    const load = stack.use(new Load(shape, securedDial(nodes.ports, (await storesOf(bench)).truststore)))
+    const load = stack.use(new Load(shape, securedDial(nodes.ports)))
     await new Drill({ run, cluster, load, progress }).run()
   } catch (error) {
     run.failure = errorMessageOf(error)

@@ -9,9 +9,10 @@ import { clientTls, securedNetwork } from '@ottla/base/tls'
 import { BrokerConnection } from '@ottla/client/connection'
 import { errorName } from '@ottla/protocol'
 import { ScramClient, saltedPassword } from '@ottla/protocol/sasl'
+import { DialQueue, type QueuedSpan } from './dial-queue.ts'
 import { HOST, MECHANISM, type Nodes, USER } from './nodes.ts'
 
-export type Dial = (brokerId: number) => Promise<BrokerConnection>
+export type Dial = (brokerId: number, onAdmitted: (queued: QueuedSpan) => void) => Promise<BrokerConnection>
 
 export interface Retrying {
   /** Ends all retries. */
@@ -32,12 +33,13 @@ export function plaintextDial(ports: Nodes['ports']): Dial {
 }
 
 /**
- * Each connection has a full TLS handshake and a SCRAM exchange. All share the TLS context and the salted password, which saves only the
- * client's time.
+ * Each connection has a full TLS handshake and a SCRAM exchange. All share the TLS context and the salted password, and none verifies the
+ * drill's own certificate, which saves only the client's time. The key exchange is X25519, which Java 25 chooses too.
  */
-export function securedDial(ports: Nodes['ports'], truststore: string): Dial {
-  const secureContext = createSecureContext({ ca: readFileSync(truststore) })
-  const tls = { ...clientTls({ setting: () => null, readFile: readFileSync }), nodeOptions: { secureContext } }
+export function securedDial(ports: Nodes['ports']): Dial {
+  const secureContext = createSecureContext({ ca: [], ecdhCurve: 'X25519' })
+  const nodeOptions = { secureContext, rejectUnauthorized: false }
+  const tls = { ...clientTls({ setting: () => null, readFile: readFileSync }), nodeOptions }
   const network = securedNetwork(new NodeNetwork(), tls)
   const saltedBySalt = new Map<string, Buffer>()
   const salt: typeof saltedPassword = (mechanism, parts) =>
@@ -48,12 +50,18 @@ export function securedDial(ports: Nodes['ports'], truststore: string): Dial {
     scram.verify(`${await send(Buffer.from(scram.final(`${challenge}`)))}`)
   }
   const sasl = { mechanism: MECHANISM, authenticate }
-  return (id) => BrokerConnection.open({ ...COMMON, network, sasl, port: ports.get(id)!.secured })
+  const queue = new DialQueue(systemClock, systemTimers)
+  return async (id, onAdmitted) => {
+    onAdmitted(await queue.admit())
+    return await BrokerConnection.open({ ...COMMON, network, sasl, port: ports.get(id)!.secured })
+  }
 }
 
 /** One client's connection to one broker. */
 export class Link {
   readonly brokerId: number
+  /** When the latest attempt to connect waited for the clients' thread. */
+  queued: QueuedSpan = { fromMs: 0, toMs: 0 }
   readonly #dial: Dial
   #isDropped = false
   #connection: BrokerConnection | null = null
@@ -77,7 +85,10 @@ export class Link {
 
   async open(): Promise<BrokerConnection> {
     if (this.isOpen) return this.#connection!
-    this.#opening ??= this.#dial(this.brokerId).finally(() => {
+    const onAdmitted = (queued: QueuedSpan): void => {
+      this.queued = queued
+    }
+    this.#opening ??= this.#dial(this.brokerId, onAdmitted).finally(() => {
       this.#opening = null
     })
     this.#connection = await this.#opening

@@ -8,7 +8,7 @@ import { auditTopic } from './audit.ts'
 import { Consumer } from './consumer.ts'
 import { type Audit, sumOfAudits } from './ledger.ts'
 import { type Dial, Link, retryAsClient } from './links.ts'
-import { Producer } from './producer.ts'
+import { type Delivery, Producer } from './producer.ts'
 import { BROKER_IDS, MEMBERS_PER_GROUP, type Shape, topicsOf } from './shape.ts'
 import { type Partition, Topic } from './topic.ts'
 
@@ -19,8 +19,12 @@ interface Application {
 }
 
 export interface LoadFigures {
-  /** The longest time from when a record was due until it was acknowledged. */
+  /** The longest time from when a record was due until it was acknowledged, without its wait in the `DialQueue`. */
   readonly unwritableMs: number
+  /** The attempts to write that record. */
+  readonly slowestAttempts: readonly string[]
+  /** The longest time with that wait. */
+  readonly unwritableWithQueueMs: number
   /** The members that a coordinator has removed from their group. */
   readonly expiredMembers: number
 }
@@ -36,14 +40,18 @@ export class Load implements Disposable {
   readonly #tally: Tally = { heartbeats: 0, lost: 0, rejoins: 0, heartbeatMs: [] }
   readonly #errors = new Map<string, number>()
   readonly #retrying = { signal: this.#stop.signal, onError: (error: unknown) => this.#countError(error) }
-  #unwritableMs = 0
+  #delays = noDelays()
   #failure: unknown = null
 
   constructor(shape: Shape, dial: Dial) {
     this.#dial = dial
     const periodMs = (shape.partitions / shape.recordsPerSecond) * 1000
-    const onAcknowledged = (delayMs: number): void => {
-      this.#unwritableMs = Math.max(this.#unwritableMs, delayMs)
+    const onAcknowledged = ({ delayMs, queuedMs, attempts }: Delivery): void => {
+      const delays = this.#delays
+      delays.unwritableWithQueueMs = Math.max(delays.unwritableWithQueueMs, delayMs)
+      if (delayMs - queuedMs <= delays.unwritableMs) return
+      delays.unwritableMs = delayMs - queuedMs
+      delays.slowestAttempts = attempts
     }
     const onFailure = (error: unknown): void => {
       this.#failure ??= error
@@ -102,8 +110,8 @@ export class Load implements Disposable {
 
   /** Returns the figures since the previous call. */
   takeFigures(): LoadFigures {
-    const figures = { unwritableMs: this.#unwritableMs, expiredMembers: this.#tally.lost }
-    this.#unwritableMs = 0
+    const figures = { ...this.#delays, expiredMembers: this.#tally.lost }
+    this.#delays = noDelays()
     this.#tally.lost = 0
     this.#tally.heartbeatMs.length = 0
     this.#errors.clear()
@@ -146,4 +154,8 @@ export class Load implements Disposable {
     const message = errorMessageOf(error)
     this.#errors.set(message, (this.#errors.get(message) ?? 0) + 1)
   }
+}
+
+function noDelays() {
+  return { unwritableMs: 0, unwritableWithQueueMs: 0, slowestAttempts: [] as readonly string[] }
 }

@@ -1,10 +1,12 @@
 /** An application's producer. It is idempotent, uses `acks=all`, and retries each batch until it is acknowledged. */
+import { errorMessageOf } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
 import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
+import { queuedMsSince } from './dial-queue.ts'
 import { numberedBatch } from './ledger.ts'
-import { backoffMs, checkCode, idle } from './links.ts'
+import { backoffMs, checkCode, idle, type Link } from './links.ts'
 import { BY_NAME, type Partition, type Topic } from './topic.ts'
 
 export interface ProducerOptions {
@@ -12,8 +14,16 @@ export interface ProducerOptions {
   readonly periodMs: number
   /** A fraction of the period, which spreads the producers over it. */
   readonly phase: number
-  /** Called with the time from when the first record of a batch was due until it was acknowledged. */
-  readonly onAcknowledged: (delayMs: number) => void
+  readonly onAcknowledged: (delivery: Delivery) => void
+}
+
+export interface Delivery {
+  /** The time from when the first record of a batch was due until it was acknowledged. */
+  readonly delayMs: number
+  /** The part of it in which the connection that took the batch waited for the clients' thread. */
+  readonly queuedMs: number
+  /** The times, the broker and the outcome of each attempt. */
+  readonly attempts: readonly string[]
 }
 
 /** The unacknowledged records of one partition. */
@@ -22,7 +32,7 @@ interface Queue {
   /** The records that are in no batch yet, and the time at which the first became due. */
   dueCount: number
   dueMs: number
-  batch: { readonly records: Buffer; readonly count: number; readonly dueMs: number; failures: number } | null
+  batch: { readonly records: Buffer; readonly count: number; readonly dueMs: number; readonly attempts: string[] } | null
   /** Whether the batch is in flight or in its backoff. */
   isBusy: boolean
 }
@@ -108,7 +118,7 @@ export class Producer {
     queue.dueCount -= count
     queue.dueMs += count * this.#options.periodMs
     const fields = { ...this.#identity, baseSequence: partition.ledger.acknowledged }
-    return { records: numberedBatch(fields, { count, timestampMs: systemClock.wallMs() }), count, dueMs, failures: 0 }
+    return { records: numberedBatch(fields, { count, timestampMs: systemClock.wallMs() }), count, dueMs, attempts: [] }
   }
 
   async #send(leader: number, queues: readonly Queue[]): Promise<void> {
@@ -117,24 +127,36 @@ export class Producer {
     const request = { acks: -1, timeoutMs: PRODUCE_TIMEOUT_MS, topicData: [{ name, partitionData }] }
     const sentMs = systemClock.monotonicMs()
     this.#awaited.add(leader)
-    const response = await producerLinks.get(leader)!.request(Produce, request, BY_NAME.produce).catch(onError)
+    const link = producerLinks.get(leader)!
+    const target = `broker ${leader}${link.isOpen ? '' : ', connecting'}`
+    const note = ({ batch }: Queue, outcome: string): void => {
+      const times = [sentMs, systemClock.monotonicMs()].map((atMs) => Math.round(atMs - batch!.dueMs))
+      batch!.attempts.push(`${times.join(' to ')} ms, ${target}: ${outcome}`)
+    }
+    const response = await link.request(Produce, request, BY_NAME.produce).catch((error) => {
+      for (const queue of queues) note(queue, errorMessageOf(error))
+      onError(error)
+    })
     this.#awaited.delete(leader)
     for (const { index, errorCode } of response?.responses[0]?.partitionResponses ?? []) {
-      if (errorCode === 0) this.#acknowledged(this.#queues[index]!, sentMs)
+      note(this.#queues[index]!, errorName(errorCode))
+      if (errorCode === 0) this.#acknowledged(this.#queues[index]!, { sentMs, link })
       else onError(errorName(errorCode))
     }
     const failed = queues.filter(({ batch }) => batch !== null)
     this.#sendDue()
     if (failed.length === 0) return
-    await idle(backoffMs(Math.max(...failed.map(({ batch }) => ++batch!.failures))))
+    await idle(backoffMs(Math.max(...failed.map(({ batch }) => batch!.attempts.length))))
     await this.#topic.refresh()
     for (const queue of failed) queue.isBusy = false
     this.#sendDue()
   }
 
-  #acknowledged(queue: Queue, sentMs: number): void {
+  #acknowledged(queue: Queue, { sentMs, link }: { sentMs: number; link: Link }): void {
     const { partition, batch } = queue
-    this.#options.onAcknowledged(systemClock.monotonicMs() - batch!.dueMs)
+    const { dueMs, attempts } = batch!
+    const delayMs = systemClock.monotonicMs() - dueMs
+    this.#options.onAcknowledged({ delayMs, queuedMs: queuedMsSince(link.queued, dueMs), attempts })
     partition.ledger.acknowledged += batch!.count
     partition.writtenMs = sentMs
     queue.batch = null
