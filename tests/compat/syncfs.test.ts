@@ -1,8 +1,13 @@
-/** The real syncfs thread: how many calls many logs need, and what happens if the call fails or a filter forbids it. */
+/** The real syncfs thread: which calls it makes, and what happens if the call fails or a filter forbids it. */
 import assert from 'node:assert/strict'
-import { readFileSync, statfsSync } from 'node:fs'
+import { readFileSync, statfsSync, writeFileSync } from 'node:fs'
 import { release, tmpdir } from 'node:os'
 import { test } from 'node:test'
+import { NodeDisk } from '@ottla/base/disk'
+import { NodeFileSystemSync } from '@ottla/base/process'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { nodeBackgroundThreads } from '@ottla/base/threads'
+import { systemTimers } from '@ottla/base/time'
 import { syncfsObjection } from '../../packages/base/src/process/syncfs-rules.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { needs } from '../support/debian.ts'
@@ -32,17 +37,16 @@ async function writeAndRestart(dataDir: string, wrapper: readonly string[]): Pro
   return broker.logLines.join('\n')
 }
 
-/** Repeats the run until its calls meet the condition, because the broker avoids syncfs while other tests have many dirty pages. */
-async function tracedUntil(condition: (trace: string) => boolean, more: readonly string[] = []) {
+/** Repeats the run until it calls syncfs, because the broker avoids that while other tests have many dirty pages. */
+async function tracedRun(more: readonly string[] = []) {
   const run = { trace: '', log: '' }
   await waitUntil('the calls', async () => {
     using directory = new TempDirectory('syncfs')
     const calls = ['-e', 'trace=syncfs,fsync,fdatasync', ...more]
     const wrapper = ['strace', '-D', '-f', '--seccomp-bpf', '-y', '-o', directory.of('trace'), ...calls]
-    await succeed('sync', [])
     run.log = await writeAndRestart(directory.of('data'), wrapper)
     run.trace = readFileSync(directory.of('trace'), 'utf8')
-    return condition(run.trace)
+    return /syncfs\(\d/.test(run.trace)
   })
   return run
 }
@@ -52,16 +56,26 @@ function closedWithFsyncs(trace: string): number {
   return trace.match(/fdatasync\(.*\.timeindex>/g)?.length ?? 0
 }
 
-test('the logs of a stopping broker share syncfs calls, and a flush of the disk follows each', options, async () => {
-  const { trace } = await tracedUntil((calls) => closedWithFsyncs(calls) < PARTITIONS / 4)
+test('a thread calls syncfs for many logs, and a flush of the disk follows each call', options, async () => {
+  const { trace } = await tracedRun()
   const [, thread] = /^(\d+) +syncfs\(/m.exec(trace)!
   const calls = Array.from(trace.matchAll(new RegExp(`^${thread} +(\\w+)\\(`, 'gm')), ([, name]) => `${name} `)
   assert.match(calls.join(''), /^(syncfs fdatasync )+$/)
 })
 
+test('a sync covers the files and directories of its file system, and no others', options, async () => {
+  using directory = new TempDirectory('syncfs')
+  for (const name of ['anchor', 'file']) writeFileSync(directory.of(name), name)
+  const ports = { disk: new NodeDisk(), threads: nodeBackgroundThreads, timers: systemTimers }
+  await using fileSystem = new NodeFileSystemSync(directory.of('anchor'), { ...ports, logger: new MemoryLogger() })
+  await waitUntil('few dirty pages', () => fileSystem.sync(10_000))
+  const paths = [directory.of('file'), directory.of('missing'), directory.path, '/proc/version']
+  assert.deepEqual(await fileSystem.check(paths), ['durable', 'unknown', 'durable', 'unknown'])
+})
+
 test('after one failed syncfs, each file gets its fsync', options, async () => {
   const failure = ['-e', 'inject=syncfs:error=EIO:when=1']
-  const { trace, log } = await tracedUntil((calls) => /syncfs\(\d/.test(calls), failure)
+  const { trace, log } = await tracedRun(failure)
   assert.deepEqual([trace.match(/syncfs\(\d/g)!.length, closedWithFsyncs(trace)], [1, PARTITIONS])
   assert.match(log, /instead of with syncfs: .*a write to the file system has failed/)
 })

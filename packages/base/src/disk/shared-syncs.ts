@@ -22,7 +22,7 @@ export interface SharedSyncLimits {
 }
 
 const DEFAULT_LIMITS: SharedSyncLimits = { pendingMin: 16, burstMin: 128, waitMsMax: 2000 }
-/** A burst ends this long after its last request. */
+/** A burst ends this long after its last request or group. */
 const BURST_GAP_MS_MAX = 1000
 
 export interface SharedSyncsOptions {
@@ -80,13 +80,16 @@ export class SharedSyncs {
 
   /** Returns whether a burst is in progress that is large enough to share. */
   #countRequest(): boolean {
-    const nowMs = this.#options.clock.monotonicMs()
-    if (nowMs > this.#burstEndMs) this.#burstCount = 0
+    if (this.#options.clock.monotonicMs() > this.#burstEndMs) this.#burstCount = 0
     if (this.#pending.size >= this.#limits.pendingMin) {
       this.#burstCount++
-      this.#burstEndMs = nowMs + BURST_GAP_MS_MAX
+      this.#prolongBurst()
     }
     return this.#burstCount >= this.#limits.burstMin
+  }
+
+  #prolongBurst(): void {
+    this.#burstEndMs = this.#options.clock.monotonicMs() + BURST_GAP_MS_MAX
   }
 
   #join(path: string, prepare?: () => void): Promise<SyncVerdict> {
@@ -108,6 +111,7 @@ export class SharedSyncs {
       // The check consumes errors, so it has no timeout.
       const verdicts = isSynced ? await this.#options.fileSystem.check([...group.keys()]) : []
       this.#host.onEnded(verdicts)
+      if (group.size >= this.#limits.pendingMin) this.#prolongBurst()
       for (const [index, { resolve }] of [...group.values()].entries()) resolve(verdicts[index] ?? 'unknown')
     }
     this.#isRunning = false

@@ -74,6 +74,8 @@ export interface BrokerFixtureOptions {
   readonly services?: HttpServices
   /** With it, fetches send ranges of files. */
   readonly fileSender?: FileSender
+  /** Whether bursts of fsyncs share a sync of the whole disk. Default: false. */
+  readonly hasSyncfs?: boolean
   /** The files of certificates and keys. Default: those of the machine. */
   readonly certificateFiles?: MemoryDisk
   readonly kerberos?: FakeKerberos
@@ -131,6 +133,7 @@ export class BrokerFixture implements AsyncDisposable {
       openObjects: async () => objects,
       ...(certificateFiles && { certificateFiles }),
       ...(fileSender && { openFileSender: () => ({ sender: fileSender }) }),
+      ...(options.hasSyncfs && { openFileSystemSync: (path: string) => disk.openFileSystemSync(path) }),
       ...(kerberos && { openGssapi: async () => kerberos.open() }),
     }
     const { memoryBytes = 2 ** 34 } = options
