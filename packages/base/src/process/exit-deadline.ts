@@ -19,6 +19,8 @@ const STEP_MS_MAX = 60_000
 const EXIT_MS_MAX = 10_000
 /** How long after a step's limit the watchdog kills the process. */
 const KILL_DELAY_MS = 5_000
+/** The watchdog learns of a step's progress once in this fraction of that delay, because a broker reports each of thousands of logs. */
+const REPORT_INTERVAL_SHARE = 1 / 10
 
 export interface ExitDeadlineOptions extends Pick<NodeLoggerOptions, 'level' | 'format'> {
   /** The fields of each log line. */
@@ -40,6 +42,7 @@ export class ExitDeadline implements Disposable {
   #watchdog: ChildProcess | null | undefined
   #timer: NodeJS.Timeout | undefined
   #isExiting = false
+  #reported = { what: '', msMax: 0, untilMs: 0 }
 
   constructor(options: ExitDeadlineOptions) {
     this.#options = options
@@ -56,7 +59,11 @@ export class ExitDeadline implements Disposable {
     if (this.#isExiting) return
     clearTimeout(this.#timer)
     this.#timer = setTimeout(() => this.#giveUp(what, msMax), msMax)
-    this.#report(what, msMax + (this.#options.killDelayMs ?? KILL_DELAY_MS))
+    const { killDelayMs = KILL_DELAY_MS } = this.#options
+    const nowMs = systemClock.monotonicMs()
+    if (what === this.#reported.what && msMax === this.#reported.msMax && nowMs < this.#reported.untilMs) return
+    this.#reported = { what, msMax, untilMs: nowMs + killDelayMs * REPORT_INTERVAL_SHARE }
+    this.#report(what, msMax + killDelayMs)
   };
 
   /** Called when the shutdown is complete. From then on, only the exit itself is timed. */
