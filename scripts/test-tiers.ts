@@ -274,7 +274,11 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { files: ['packages/simulator/src/main'] },
     {
       name: 'log crashes',
-      files: ['packages/broker/src/testing/log-crash/seed-run', 'packages/storage/src/recovery/crash'],
+      files: [
+        'packages/broker/src/testing/log-crash/seed-run',
+        'packages/storage/src/recovery/crash',
+        `${BROKER}/integration/many-logs`,
+      ],
     },
     { name: 'simulator: search', files: ['packages/simulator/src/*/**/*'] },
     { files: ['packages/cli/src/link-promotion'] },

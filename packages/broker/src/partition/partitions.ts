@@ -57,7 +57,7 @@ export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
 }
 
 /** The maximum number of logs that are closed concurrently. They share their syncs, and hold no further descriptors while they wait. */
-const CLOSING_MAX = 256
+const CLOSING_MAX = 128
 
 export class Partitions implements AsyncDisposable {
   readonly #options: PartitionsOptions
