@@ -6,7 +6,7 @@ const file = 'base/src/disk/shared-syncs.ts'
 export const SYNCFS_BUGS: readonly PlantedBug[] = [
   {
     name: 'request-joins-running-syncfs',
-    focus: 'log',
+    focus: 'packages/storage/src/journal/model.test.ts',
     what: 'A request shares a sync of the file system that began before its write',
     edits: [
       { file, from: '      this.#nextGroup = new Map()\n', to: '' },

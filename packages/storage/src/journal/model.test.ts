@@ -4,8 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { smallSharedSyncLimits } from '@ottla/base/testing/shared-sync-limits.ts'
 import { EventLoopThreads } from '@ottla/base/threads'
 import { readRecords } from '@ottla/protocol/records'
 import { compactLog } from '../compaction/compact-log.ts'
@@ -214,6 +216,8 @@ test('logs that share a journal retain all acknowledged batches across crashes, 
   await eachSeed({ file: import.meta.url, count: 15 }, async (seed) => {
     const fixture = new JournalFixture(seed)
     fixture.syncMs = () => (fixture.random.below(20) === 0 ? 30 : fixture.random.below(4))
+    const sharing = seededRandom(`shared syncs ${seed}`)
+    if (sharing.below(3) === 0) fixture.sharedSyncLimits = smallSharedSyncLimits(sharing)
     const models = Array.from({ length: LOGS }, (_, index) => new LogModel(`t-${index}`))
     for (let incarnation = 1; incarnation <= INCARNATIONS; incarnation++)
       await live(fixture, models, incarnation === INCARNATIONS)

@@ -1,7 +1,7 @@
 /** For tests: real logs that share a journal, on an in-memory disk that survives simulated restarts. */
 
 import { type Random, seededRandom } from '@ottla/base'
-import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
+import { MemoryDisk, type SharedSyncLimits, SyncQueue } from '@ottla/base/disk'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { DelayedRemovals } from '../files/delayed-removals.ts'
@@ -27,6 +27,8 @@ export class JournalFixture {
   isUnreadable: (path: string) => boolean = () => false
   tailBytes = 16 * 1024 * 1024
   /** The journal of the running process. */
+  /** When the fsyncs of the next process share a sync of the file system, or null if they never do. */
+  sharedSyncLimits: SharedSyncLimits | null = null
   journal!: Journal
   shared!: ReturnType<JournalFixture['newProcess']>
 
@@ -42,6 +44,9 @@ export class JournalFixture {
     const disk = new ProcessDisk(this.disk, { isUnreadable: (path) => this.isUnreadable(path) })
     const timers = new ProcessTimers(this.time)
     const ports = { disk, timers, clock: timers, logger: this.logger, syncs: new SyncQueue(disk) }
+    const limits = this.sharedSyncLimits
+    const fileSystem = disk.adopt(this.disk.openFileSystemSync('/data'))
+    if (limits !== null) ports.syncs.shareBursts('/data', { ...ports, fileSystem, limits })
     const openSegments = new OpenSegments({ filesMax: 12_000 })
     return { ...ports, openSegments, tail: new TailBudget(this.tailBytes), removals: new DelayedRemovals(ports) }
   }
