@@ -46,40 +46,37 @@ test('a reader yields after 20 ms, and waits for its renewals after 100 ms, or i
   }
 })
 
-test('after a stall, a reader lets other code block first, five times at most, and then reads the clock for its lease', async () => {
-  for (const [forMs, isBehind, otherMs, expected] of [
-    [494, false, 500, 0],
-    [495, false, 499, 1],
-    [495, false, 500, 6],
-    [0, true, 500, 6],
+test('after a stall, a reader lets other code finish blocking first, but does not wait forever', async () => {
+  for (const [ownMs, isBehind, blocks, waitsForAll] of [
+    [600, false, 3, true],
+    [0, true, 3, true],
+    [200, false, 3, false],
+    [600, false, 100, false],
   ] as const) {
-    const { time, state, afterBlocking } = shareOf()
-    const sleep = time.sleep.bind(time)
-    let waits = 0
-    time.sleep = (delayMs) => {
-      if (delayMs === 0 && ++waits > 0) time.stall(otherMs)
-      return sleep(delayMs)
+    const { time, state, share } = shareOf()
+    let left = blocks
+    const block = (): void => {
+      time.stall(600)
+      if (--left > 0) time.after(0, block)
     }
-    await time.run(1_000)
     state.isBehind = isBehind
-    await afterBlocking(forMs)
-    assert.equal(waits, expected)
-    if (waits > 0) assert.equal(state.readMs, time.monotonicMs())
+    share.begin()
+    time.stall(ownMs)
+    const continued = share.next()!.then(() => ({ left, leaseAgeMs: time.monotonicMs() - state.readMs }))
+    await time.settle()
+    time.after(5, block)
+    await time.run(100_000)
+    const seen = await continued
+    assert.equal(seen.left === 0, waitsForAll)
+    if (waitsForAll) assert.equal(seen.leaseAgeMs, 0)
   }
 })
 
-test('without renewals, the clock is read for fewer records the faster they are, and for at least every 64th', () => {
-  for (const [recordMs, expected] of [
-    [0, [1, 3, 7, 15, 31, 63, 127, 191]],
-    [4, [1, 3, 7, 12, 17, 22, 27, 32]],
-    [50, [1, 2, 3, 4, 5, 6, 7, 8]],
-  ] as const) {
-    const reads = new Set<number>()
-    let records = 0
-    const clock = { wallMs: () => 0, monotonicMs: () => reads.add(records) && 1_000 + records * recordMs }
-    const share = new EventLoopShare({ clock, timers: new FakeTime() })
-    for (records = 1; records <= 200; records++) void share.next()
-    assert.deepEqual([...reads].slice(1, 9), expected)
+test('without renewals, a reader yields after about 20 ms, whether its records are fast or slow', () => {
+  for (const recordMs of [0.01, 4, 50]) {
+    const { time, share } = shareOf({ hasRenewals: false })
+    while (share.next() === null) time.stall(recordMs)
+    assert.ok(time.monotonicMs() >= 20 && time.monotonicMs() <= 20 + 2 * Math.max(1, recordMs), `${time.monotonicMs()}`)
   }
 })
 
