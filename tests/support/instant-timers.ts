@@ -3,6 +3,7 @@ import { type Clock, systemClock, systemTimers, type Timers } from '@ottla/base/
 
 export const HASTY: Timers = {
   after: (delayMs, callback) => systemTimers.after(delayMs, callback),
+  scheduler: systemTimers.scheduler,
   endOfTurn: (callback) => systemTimers.endOfTurn(callback),
   soon: (callback) => systemTimers.soon(callback),
   sleep: (_, options) => systemTimers.sleep(0, options),

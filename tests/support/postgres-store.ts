@@ -22,6 +22,7 @@ export function pausesIn(time: FakeTime): Timers {
   return {
     after: (delayMs, callback) => timersFor(delayMs).after(delayMs, callback),
     sleep: (delayMs, options) => timersFor(delayMs).sleep(delayMs, options),
+    scheduler: time.scheduler,
     endOfTurn: (callback) => time.endOfTurn(callback),
     soon: (callback) => time.soon(callback),
   }

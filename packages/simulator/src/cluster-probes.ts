@@ -15,6 +15,8 @@ export const PROBE_TABLES: readonly ProbeTable[] = [CORE_PROBES, REMOTE_PROBES, 
 const PAIR_MS = 250
 /** Each rare branch is enabled in one in this many runs. */
 const BRANCH_ONE_IN = 3
+/** The limits and budgets are lowered in one in this many runs, so that most runs batch and pipeline as production does. */
+const LOW_LIMITS_ONE_IN = 3
 /** The possible values of N, where an enabled branch is taken with probability 1/N. */
 const TAKEN_ONE_IN = [2, 4, 16] as const
 
@@ -77,7 +79,8 @@ export class ClusterProbes {
   #knob(name: KnobName): number | undefined {
     if (this.#knobs.has(name)) return this.#knobs.get(name)
     const values = PROBE_TABLES.flatMap(({ knobs }) => knobs[name] ?? [])
-    const value = this.#trial.pick<number | undefined>(`knob:${name}`, [undefined, ...values])
+    const isVaried = !name.startsWith('limit.') || this.#trial.has('low-limits', LOW_LIMITS_ONE_IN)
+    const value = isVaried ? this.#trial.pick<number | undefined>(`knob:${name}`, [undefined, ...values]) : undefined
     this.#knobs.set(name, value)
     if (value !== undefined) this.#trial.log(`${name} is ${value} in this run`)
     return value

@@ -27,6 +27,7 @@ import { ClientHosts } from './client-hosts.ts'
 import { ClusterProbes } from './cluster-probes.ts'
 import { copyOf, restore } from './disk-copy.ts'
 import { FailingObjects } from './faults/failing-objects.ts'
+import { withHandshakes } from './handshakes.ts'
 import {
   DATA_DIRECTORY,
   featuresOf,
@@ -219,7 +220,14 @@ export class SimulatedCluster implements AsyncDisposable {
     const { lie, brokers = BROKERS } = this.#options
     const { store = this.store, objects = this.objects } = this.#overrides.get(id) ?? {}
     const [storeFaults, isShared] = [this.#storeFaults, brokers > 1]
-    const incarnation = machine.begin({ store, objects, storeFaults, isShared, ...(lie === undefined ? {} : { lie }) })
+    const incarnation = machine.begin({
+      store,
+      objects,
+      storeFaults,
+      isShared,
+      probes: this.probes,
+      ...(lie === undefined ? {} : { lie }),
+    })
     try {
       incarnation.broker = await this.#start(machine, incarnation)
       machine.lastServing = machine.incarnations
@@ -253,7 +261,7 @@ export class SimulatedCluster implements AsyncDisposable {
         logger,
         disk,
         network: {
-          ...this.network.join(host),
+          listen: (options) => this.network.join(host).listen(withHandshakes(options, timers.scheduler)),
           connect: (options) => this.network.join(incarnation.isReplaced ? REPLACED_HOST : host).connect(options),
         },
         openTail: () => tail,
@@ -264,7 +272,7 @@ export class SimulatedCluster implements AsyncDisposable {
         memoryBytesMax: () => MEMORY_BYTES,
         bootId: () => `boot ${boots} of ${host}`,
         features: featuresOf(version),
-        probes: this.probes?.of(id, () => machine.incarnation === incarnation),
+        probes: incarnation.probes,
         openStore: async (directory) =>
           directory !== DATA_DIRECTORY && machine.disk.exists(STORE_FILE) ? new MemoryStore() : store.open(),
         openEmbeddedStore: async () => null,
@@ -548,7 +556,7 @@ export class SimulatedCluster implements AsyncDisposable {
     const machine = this.#copyMachine(id, { seed: `clone of ${this.#options.seed}`, host: CLONE_HOST })
     const stores = { store: new MemoryStore(), objects: this.objects, storeFaults: new StoreFaultState() }
     const { logger } = machine
-    this.#start(machine, machine.begin({ ...stores, isShared: true })).catch((error) =>
+    this.#start(machine, machine.begin({ ...stores, isShared: true, probes: this.probes })).catch((error) =>
       logger.error('The clone has failed to start', { error }),
     )
     const kill = (): void => {

@@ -11,6 +11,7 @@ import type {
   ObjectStore,
   PutOptions,
 } from '@ottla/base/objects'
+import type { Probes } from '@ottla/base/probes'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import type { Clock } from '@ottla/base/time'
@@ -19,6 +20,7 @@ import { METADATA_FEATURE, type MetadataStore, SUPPORTED_FEATURES, type Supporte
 import { TailBudget } from '@ottla/storage'
 import { type IgnoredSync, ProcessDisk } from '@ottla/storage/testing/process-disk.ts'
 import { ProcessTimers } from '@ottla/storage/testing/process-timers.ts'
+import type { ClusterProbes } from './cluster-probes.ts'
 import { copyOf, type DiskCopy, restore } from './disk-copy.ts'
 import type { Pace } from './pace.ts'
 import { SessionStore, type StoreFaultState } from './session-store.ts'
@@ -58,6 +60,7 @@ export interface Incarnation {
   /** Whether another machine has taken over the broker's id while this process is still running. */
   isReplaced: boolean
   readonly timers: ProcessTimers
+  readonly probes: Probes | undefined
   readonly disk: ProcessDisk
   /** The view of the same disk for worker threads, which are allowed to block on fsync. */
   readonly threadDisk: ProcessDisk
@@ -72,6 +75,7 @@ export interface IncarnationOptions {
   readonly storeFaults: StoreFaultState
   readonly isShared: boolean
   readonly lie?: IgnoredSync
+  readonly probes?: Pick<ClusterProbes, 'of'> | null
 }
 
 export interface MachineOptions {
@@ -141,13 +145,16 @@ export class Machine {
     this.incarnations++
     const isUnreadable = (path: string): boolean => this.unreadable.values().some((pattern) => pattern.test(path))
     const disk = { lie: lie ?? null, isUnreadable }
+    const probes = options.probes?.of(this.id, () => this.incarnation === incarnation)
     const incarnation: Incarnation = {
+      probes,
       broker: null,
       isStopping: false,
       isReplaced: false,
       timers: new ProcessTimers(this.#time, {
         wallOffsetMs: () => this.wallOffsetMs,
         mayBeWrong: this.#checksClock,
+        probes,
         turnMs: this.#pace.turnMs(this.host),
       }),
       disk: new ProcessDisk(this.disk, { ...disk, onBlockingSync: (path) => this.#blocked(incarnation, path) }),

@@ -2,18 +2,13 @@
  * Owns the timer that frees the resources of idle logs: open files, indexes and tail memory that were not used between two consecutive
  * ticks, the deleted files that slow readers keep open, and excess idle producers. There is one timer for all logs of a broker.
  */
-import { PerTurnQueue, type Timer, type Timers } from '@ottla/base/time'
+import type { Timer, Timers } from '@ottla/base/time'
 import type { ProducerBudget } from './producers/producer-budget.ts'
 import type { OpenSegments } from './segment/open-segments.ts'
 import type { TailBudget } from './tail/tail-budget.ts'
 
 /** A log is unloaded after it has been idle for between one and two of these intervals. */
 export const IDLE_MS = 30_000
-/**
- * The maximum number of logs unloaded per event loop iteration. Unloading a log closes one file and may write two, so thousands of logs in
- * one iteration would block the event loop for a second.
- */
-const UNLOADED_PER_TURN_MAX = 20
 
 export interface IdleLogUnloaderOptions {
   readonly timers: Timers
@@ -24,18 +19,16 @@ export interface IdleLogUnloaderOptions {
 
 export class IdleLogUnloader implements Disposable {
   readonly #options: IdleLogUnloaderOptions
-  readonly #unloads: PerTurnQueue
   #timer: Timer
 
   constructor(options: IdleLogUnloaderOptions) {
     this.#options = options
-    this.#unloads = new PerTurnQueue({ perTurnMax: UNLOADED_PER_TURN_MAX, timers: options.timers })
     this.#timer = options.timers.after(IDLE_MS, this.#tick)
   }
 
   readonly #tick = (): void => {
     const { timers, openSegments, tail, producerBudget } = this.#options
-    openSegments.unloadIdle((act) => this.#unloads.add(act))
+    openSegments.unloadIdle((act) => timers.scheduler.add('background', act))
     openSegments.ranges.revokeOverdue()
     tail.giveBackIdle()
     producerBudget?.check()

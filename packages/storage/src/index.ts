@@ -111,4 +111,3 @@ export {
 export { DEFAULT_LOG_SETTINGS, type LogSettings } from './settings.ts'
 export { TailBudget } from './tail/tail-budget.ts'
 export { UnsyncedWriteback } from './unsynced-writeback.ts'
-export { WriteTurns } from './write-turns.ts'

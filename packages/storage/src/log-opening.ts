@@ -5,7 +5,7 @@
 import { dirname } from 'node:path'
 import type { Disk, SyncQueue } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
-import type { Clock, SlicedJobs, Timers } from '@ottla/base/time'
+import type { Clock, Timers } from '@ottla/base/time'
 import type { DelayedRemovals } from './files/delayed-removals.ts'
 import { failedSyncOffset, syncOrNote } from './files/failed-sync-file.ts'
 import { FAILED_SYNC_SUFFIX, fileNamesIn, offsetInName } from './files/file-names.ts'
@@ -30,7 +30,6 @@ import { Segment } from './segment/segment.ts'
 import type { LogSettings } from './settings.ts'
 import type { TailBudget } from './tail/tail-budget.ts'
 import type { UnsyncedWriteback } from './unsynced-writeback.ts'
-import type { WriteTurns } from './write-turns.ts'
 
 export interface LogOptions {
   readonly disk: Disk
@@ -73,10 +72,6 @@ export interface LogOptions {
   readonly writeback?: UnsyncedWriteback | undefined
   /** Shared by the logs of the broker. Default: no producer expires early. */
   readonly producerBudget?: ProducerBudget | undefined
-  /** Shared by the logs of the broker. Default: the log writes in the iteration of its append, however long that takes. */
-  readonly writeTurns?: WriteTurns
-  /** Shared by the logs of the broker. Default: a large producer snapshot is loaded in one event loop iteration. */
-  readonly jobs?: SlicedJobs
   /** Default: a decoder without a thread. */
   readonly decoder?: BatchDecoder
   /** Default: `DEFAULT_CHECKPOINT_RULE`. */
@@ -123,13 +118,13 @@ export async function openLog(options: LogOptions): Promise<OpenedLog> {
 
 /** Restores the log to its state at the clean close, without opening any file except a large producer snapshot. */
 async function resume(options: LogOptions, logFiles: LogFiles, summary: LogSummary): Promise<OpenedLog> {
-  const { disk, directory, syncs, jobs } = options
+  const { disk, directory, syncs, timers } = options
   const { logStartOffset, logEndOffset } = summary
   const segments = summary.segments.map((one) => Segment.remembered(logFiles, one))
   const active = segments.at(-1)!
   // A log without batches has no index files.
   active.resumeIndexes(summary.activeIndexes, { areFilesSynced: active.bytes > 0 })
-  const snapshots = new ProducerSnapshots(disk, directory, { jobs })
+  const snapshots = new ProducerSnapshots(disk, directory, { scheduler: timers.scheduler })
   const isLarge = summary.hasProducers && snapshots.bytesAt(logEndOffset) > LAZY_SNAPSHOT_BYTES_MAX
   return {
     logFiles,
@@ -184,7 +179,7 @@ async function begin(options: LogOptions, logFiles: LogFiles): Promise<OpenedLog
     producers: null,
     areProducersStored: false,
     leaderEpochs: LeaderEpochs.of(syncs, directory, { entries: [], isDirty: false }),
-    snapshots: new ProducerSnapshots(disk, directory, { names: [], jobs: options.jobs }),
+    snapshots: new ProducerSnapshots(disk, directory, { names: [], scheduler: options.timers.scheduler }),
   }
 }
 
@@ -199,7 +194,7 @@ async function recover(
   if (!options.cleanShutdown && !options.isDirectoryDurable) await syncParent(options)
   const producers = new ProducerStates(settings.producerIdExpirationMs)
   const leaderEpochs = LeaderEpochs.load(options, directory)
-  const snapshots = new ProducerSnapshots(disk, directory, { names, jobs: options.jobs })
+  const snapshots = new ProducerSnapshots(disk, directory, { names, scheduler: options.timers.scheduler })
   const nowMs = clock.wallMs()
   const recovered = await recoverLog(
     {

@@ -42,8 +42,6 @@ export interface LogWriterOptions {
   readonly disk: Disk
   readonly directory: string
   readonly timers: Timers
-  /** Schedules the write at the end of the event loop iteration. Default: `timers`. */
-  readonly turns?: Pick<Timers, 'endOfTurn'> | undefined
   readonly syncs: SyncQueue
   readonly state: LogState
   readonly leaderEpochs: LeaderEpochs
@@ -343,8 +341,7 @@ export class LogWriter implements JournaledLog {
   #scheduleTurn(): void {
     if (this.#isTurnScheduled) return
     this.#isTurnScheduled = true
-    const { timers, turns = timers } = this.#options
-    turns.endOfTurn(this.#endTurn)
+    this.#options.timers.scheduler.add('writes', this.#endTurn)
   }
 
   readonly #endTurn = (): void => {

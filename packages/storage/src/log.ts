@@ -88,14 +88,14 @@ export class Log {
 
   private constructor(options: LogOptions, parts: OpenedLog) {
     const { logFiles, leaderEpochs } = parts
-    const { disk, directory, clock, timers, syncs, removals, settings, writeback, writeTurns: turns } = options
+    const { disk, directory, clock, timers, syncs, removals, settings, writeback } = options
     this.directory = directory
     this.decoder = options.decoder ?? new BatchDecoder()
     this.#clock = clock
     const state = new LogState(parts)
     state.retainsEarlierEpochs = settings.retainsEarlierEpochs
     const producers = new LogProducers(parts, { clock, settings, budget: options.producerBudget })
-    const writer = new LogWriter({ disk, directory, timers, turns, syncs, state, settings, leaderEpochs, writeback })
+    const writer = new LogWriter({ disk, directory, timers, syncs, state, settings, leaderEpochs, writeback })
     const segments = new LogSegments({ logFiles, removals, settings, writer }, parts.segments)
     const tail = new Tail(options.tail)
     if (options.journal?.isOn) {

@@ -37,6 +37,7 @@ interface Incarnation {
 
 const REAL_TIME: Timers & Clock = {
   after: (delayMs, callback) => systemTimers.after(delayMs, callback),
+  scheduler: systemTimers.scheduler,
   endOfTurn: (callback) => systemTimers.endOfTurn(callback),
   soon: (callback) => systemTimers.soon(callback),
   sleep: (delayMs, options) => systemTimers.sleep(delayMs, options),

@@ -16,7 +16,7 @@ import type { ServerTls } from '../network/tls/tls-settings.ts'
 import { Notifier } from '../notifier.ts'
 import { DescriptorBudget } from '../process/descriptor-budget.ts'
 import { isBytes } from '../realms.ts'
-import { extendTurn } from '../time/node-timers.ts'
+import { systemTimers } from '../time/node-timers.ts'
 import { HttpClients } from './http-clients.ts'
 import { type BodyTime, bodyOf, chunksOf, hasBody, REAL_TIME, watchBody } from './http-server-body.ts'
 
@@ -141,7 +141,7 @@ export class HttpServer implements AsyncDisposable {
   }
 
   async #take(socket: Socket): Promise<void> {
-    extendTurn()
+    systemTimers.scheduler.pollAgain()
     if (!this.#descriptors.admitsConnection(descriptorOf(socket)) || !this.#hasCapacity()) return void socket.destroy()
     this.#clients.add(socket)
     this.#http ??= this.#open()

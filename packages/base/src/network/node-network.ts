@@ -10,8 +10,7 @@
 import net from 'node:net'
 import { DescriptorBudget } from '../process/descriptor-budget.ts'
 import { systemClock } from '../time/clock.ts'
-import { extendTurn, systemTimers } from '../time/node-timers.ts'
-import { PerTurnQueue } from '../time/per-turn-queue.ts'
+import { systemTimers } from '../time/node-timers.ts'
 import { firstToConnect, HostLookups } from './happy-eyeballs.ts'
 import { listenOn } from './listen-address.ts'
 import {
@@ -31,9 +30,6 @@ const READ_BUFFER_BYTES_DEFAULT = 512 * 1024
 
 /** The listen backlog: the maximum number of connections waiting to be accepted. Linux limits this to net.core.somaxconn (4096). */
 const BACKLOG_MAX = 4096
-
-/** The maximum number of connections closed per event loop iteration. Each takes about 20 µs, and thousands may disconnect at once. */
-const CLOSED_PER_TURN_MAX = 200
 
 const HANDSHAKE_MS_MAX = 10_000
 
@@ -61,7 +57,6 @@ export class NodeNetwork implements Network {
   readonly #descriptors: DescriptorBudget
   readonly #handshakeMsMax: number
   readonly #lookups = new HostLookups()
-  readonly #closings = new PerTurnQueue({ perTurnMax: CLOSED_PER_TURN_MAX, timers: systemTimers })
 
   constructor(options: NodeNetworkOptions = {}) {
     const { readBufferBytes = READ_BUFFER_BYTES_DEFAULT, reuseReadBuffer = process.platform !== 'win32' } = options
@@ -76,7 +71,7 @@ export class NodeNetwork implements Network {
     const acceptor = tls === undefined ? null : new (await import('./tls/tls-server.ts')).TlsAcceptor(tls, shared)
     const wanted = { pauseOnConnect: true, noDelay: true, keepAlive: true, allowHalfOpen: true }
     const server = net.createServer(wanted, (socket) => {
-      extendTurn()
+      systemTimers.scheduler.pollAgain()
       if (!this.#descriptors.admitsConnection(descriptorOf(socket))) {
         const why = `too many open files: the process file descriptor limit is ${this.#descriptors.filesMax}`
         failed?.(
@@ -112,8 +107,8 @@ export class NodeNetwork implements Network {
 
   #accepted(socket: net.Socket): ConnectionOnSocket {
     const connection = new ConnectionOnSocket(socket, { buffers: this.#readBuffers })
-    // Spread the closes over several event loop turns. Node itself would close all these connections in a single turn.
-    connection.closeAfterPeer(() => this.#closings.add(() => socket.end()))
+    // Thousands of peers may disconnect at once, and Node itself would close them all in one turn.
+    connection.closeAfterPeer(() => systemTimers.scheduler.add('connections', () => socket.end()))
     return connection
   }
 }

@@ -9,6 +9,7 @@
 import { assert } from '../assert.ts'
 import { deferred } from '../deferred.ts'
 import type { Clock } from '../time/clock.ts'
+import { Scheduler } from '../time/scheduler.ts'
 import { sleepWith, type Timer, type Timers } from '../time/timers.ts'
 
 /** If callbacks are still pending after this many event loop iterations, the test fails instead of hanging. */
@@ -22,6 +23,7 @@ const WAIT_MS_MAX = 120_000
 const DRAINS_A_TURN = 100
 
 export class FakeTime implements Clock, Timers {
+  readonly scheduler: Scheduler = new Scheduler({ clock: this, timers: this })
   #nowMs = 0
   #wallOffsetMs: number
   #sequence = 0
@@ -119,6 +121,19 @@ export class FakeTime implements Clock, Timers {
       this.turn()
       await this.#drain()
     }
+  }
+
+  /** Like `settle`, and returns the duration of the longest turn. Work takes time if it calls `stall`. */
+  async longestTurnMs(): Promise<number> {
+    let longestMs = 0
+    for (let turns = 0; turns === 0 || this.pendingTurn; turns++) {
+      assert(turns < TURNS_MAX, `Still not idle after ${TURNS_MAX} turns`)
+      const startMs = this.#nowMs
+      if (turns > 0) this.turn()
+      await this.#drain()
+      longestMs = Math.max(longestMs, this.#nowMs - startMs)
+    }
+    return longestMs
   }
 
   /** Like `advance`, but calls `settle` before the first timer and after each timer. */

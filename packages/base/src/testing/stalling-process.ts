@@ -6,6 +6,7 @@
 import { deferred } from '../deferred.ts'
 import type { Connection, ConnectionHandlers, Network } from '../network/network.ts'
 import type { Clock } from '../time/clock.ts'
+import { Scheduler } from '../time/scheduler.ts'
 import { nextTurn, sleepWith, type Timer, type Timers } from '../time/timers.ts'
 
 type Callback = () => void
@@ -13,6 +14,7 @@ const PHASES = ['check', 'timers', 'poll'] as const
 type Phase = (typeof PHASES)[number]
 
 export class StallingProcess implements Clock, Timers {
+  readonly scheduler: Scheduler = new Scheduler({ clock: this, timers: this })
   readonly network: Network
   readonly #world: Clock & Timers
   #untilMs = 0

@@ -6,6 +6,7 @@
  * A periodic timer detects the stalls. It runs only while the clock is in use, and does not keep the process alive.
  */
 import type { Clock } from './clock.ts'
+import type { Scheduler } from './scheduler.ts'
 import type { Timer, Timers } from './timers.ts'
 
 const TICK_MS = 250
@@ -32,6 +33,10 @@ export class ActiveTime implements Clock, Timers {
   constructor({ clock, timers }: { readonly clock: Clock; readonly timers: Timers }) {
     this.#clock = clock
     this.#timers = timers
+  }
+
+  get scheduler(): Scheduler {
+    return this.#timers.scheduler
   }
 
   /** The total time that this clock has left out, in ms. */

@@ -1,4 +1,4 @@
-/** The Clock and Timers interfaces, retries, timeouts, and long jobs that are split across event loop turns. */
+/** The Clock and Timers interfaces, retries, timeouts, and the scheduler of the event loop. */
 export { ActiveTime } from './active-time.ts'
 export {
   CLOCK_ERROR_MS_MAX,
@@ -13,8 +13,7 @@ export {
 } from './clock.ts'
 export { dateOf, formatIsoTime, msOfDate, parseIsoTime } from './iso-time.ts'
 export { systemTimers } from './node-timers.ts'
-export { PerTurnQueue } from './per-turn-queue.ts'
 export { exponentialBackoffMs, retry } from './retry.ts'
-export { type Job, SlicedJobs } from './sliced-jobs.ts'
+export { type Job, Scheduler, type WorkClass, type WorkStats } from './scheduler.ts'
 export { nextTurn, pause, sleepWith, type Timer, type Timers } from './timers.ts'
 export { withTimeout } from './with-timeout.ts'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { deferred } from '../deferred.ts'
 import { realTime } from './clock.ts'
-import { EXTENSION_MS_MAX, extendTurn, systemTimers } from './node-timers.ts'
+import { systemTimers } from './node-timers.ts'
 
 function turns(): Promise<void> {
   const { promise, resolve } = deferred<void>()
@@ -11,20 +11,6 @@ function turns(): Promise<void> {
 }
 
 describe('systemTimers', () => {
-  test('a turn that is extended in every poll still ends', async (t) => {
-    let polls = 0
-    t.mock.method(realTime.performance, 'now', () => polls)
-    const poll = (): void => {
-      polls++
-      extendTurn()
-      next = setImmediate(poll)
-    }
-    let next = setImmediate(poll)
-    await new Promise<void>((resolve) => systemTimers.endOfTurn(resolve))
-    clearImmediate(next)
-    assert.equal(polls, EXTENSION_MS_MAX + 1)
-  })
-
   test('callbacks deferred to the end of an event loop iteration run asynchronously and in order, after promise callbacks', async () => {
     const order: string[] = []
     systemTimers.endOfTurn(() => order.push('first'))

@@ -1,36 +1,17 @@
 /**
  * Timers on Node's event loop. Owns the list of callbacks deferred to the end of the event loop turn. One `setImmediate` runs all of them,
- * after the sockets that were ready have been read, and the pending connections have been accepted.
+ * after the sockets that were ready have been read.
  */
-import { realTime } from './clock.ts'
+import { realTime, systemClock } from './clock.ts'
+import { Scheduler } from './scheduler.ts'
 import { sleepWith, type Timer, type Timers } from './timers.ts'
 
 /** Node's maximum timer delay. A timer with a longer delay would fire immediately, so a longer wait chains several timers. */
 const NODE_DELAY_MS_MAX = 2 ** 31 - 1
 
-/** The longest time for which `extendTurn` postpones the callbacks of one turn. */
-export const EXTENSION_MS_MAX = 10
-
 class NodeTimers implements Timers {
+  readonly scheduler: Scheduler = new Scheduler({ clock: systemClock, timers: this })
   #queued: (() => void)[] = []
-  #isExtended = false
-  /** The time at which the callbacks run even if the turn is extended again. Null until its first extension. */
-  #extensionEndMs: number | null = null
-
-  readonly #runQueued = (): void => {
-    if (this.#isExtended) {
-      this.#isExtended = false
-      const nowMs = realTime.performance.now()
-      this.#extensionEndMs ??= nowMs + EXTENSION_MS_MAX
-      if (nowMs < this.#extensionEndMs) return void realTime.setImmediate(this.#runQueued)
-    }
-    this.#extensionEndMs = null
-    this.#run()
-  }
-
-  extendTurn(): void {
-    this.#isExtended = true
-  }
 
   after(delayMs: number, callback: () => void): Timer {
     return new NodeTimer(delayMs, callback, false)
@@ -53,7 +34,7 @@ class NodeTimers implements Timers {
    * Callbacks added during the run are deferred to the next event loop turn, so a callback that reschedules itself cannot starve the
    * sockets.
    */
-  #run(): void {
+  readonly #runQueued = (): void => {
     const callbacks = this.#queued
     this.#queued = []
     let next = 0
@@ -104,13 +85,4 @@ class NodeTimer implements Timer {
   }
 }
 
-const nodeTimers = new NodeTimers()
-export const systemTimers: Timers = nodeTimers
-
-/**
- * Polls for input once more before the callbacks at the end of this turn run. A server calls this for each connection that it accepts.
- * libuv accepts only one connection for each poll, so a busy process, whose callbacks take 20 ms, would accept only 50 a second.
- */
-export function extendTurn(): void {
-  nodeTimers.extendTurn()
-}
+export const systemTimers: Timers = new NodeTimers()

@@ -3,13 +3,16 @@
  * fake-time.ts for tests and the simulator.
  */
 import { deferred } from '../deferred.ts'
+import type { Scheduler } from './scheduler.ts'
 
 export interface Timers {
+  /** Shares the time of this event loop. All work of a broker that can be long, or can arrive in bursts, goes through it. */
+  readonly scheduler: Scheduler
   /** Calls `callback` once, after `delayMs` (at least 0). The timer does not keep the process alive. */
   after(delayMs: number, callback: () => void): Timer
   /**
-   * Calls `callback` after all input that is ready in this event loop turn has been read. This lets the appends and responses of all
-   * requests in a turn be batched into one write. Callbacks run in the order in which they were added.
+   * Calls `callback` after all input that is ready in this event loop turn has been read.
+   * Callbacks run in the order in which they were added.
    */
   endOfTurn(callback: () => void): void
   /**
@@ -44,7 +47,7 @@ export async function sleepWith(after: (wake: () => void) => Timer, signal: Abor
   }
 }
 
-/** Resolves after all pending input has been read. Long-running work awaits this periodically to yield to the event loop. */
+/** Resolves after all pending input has been read. Long work in a broker yields to the scheduler instead. */
 export function nextTurn(timers: Pick<Timers, 'endOfTurn'>): Promise<void> {
   const { promise, resolve } = deferred<void>()
   timers.endOfTurn(resolve)

@@ -3,7 +3,6 @@
  * thousands of tokens, so they are scanned in time slices that yield to the event loop.
  */
 
-import { SlicedJobs } from '@ottla/base/time'
 import type { MetadataImage, TokenImage } from '@ottla/metadata'
 import type { ResponseInputOf } from '@ottla/protocol'
 import { DescribeDelegationToken } from '@ottla/protocol/apis/41-describe-delegation-token.ts'
@@ -14,17 +13,16 @@ import { checkTokenClient, principalParts, secretKeyOf, TokenHmacs } from './req
 type Row = ResponseInputOf<typeof DescribeDelegationToken>['tokens'][number]
 
 export function describeDelegationToken(
-  parts: Pick<BrokerParts, 'config' | 'image' | 'clock' | 'timers'>,
+  parts: Pick<BrokerParts, 'config' | 'image' | 'timers'>,
 ): ServedApi<typeof DescribeDelegationToken> {
   const hmacs = new TokenHmacs()
-  const jobs = new SlicedJobs(parts)
   const handle: Handler<typeof DescribeDelegationToken> = (context, { owners }) => {
     checkTokenClient(context, parts.config())
     const secretKey = secretKeyOf(parts.config())
     const wanted =
       owners && new Set(owners.map(({ principalType, principalName }) => `${principalType}:${principalName}`))
     const rows = visibleRows(parts.image(), context, { wanted, hmacOf: (token) => hmacs.of(token, secretKey) })
-    return jobs.finish(rows).then((tokens) => ({ errorCode: 0, tokens }))
+    return parts.timers.scheduler.finish('background', rows).then((tokens) => ({ errorCode: 0, tokens }))
   }
   return serve(DescribeDelegationToken, handle, (_, { code }) => ({ errorCode: code, tokens: [] }))
 }

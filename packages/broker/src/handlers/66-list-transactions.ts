@@ -4,7 +4,6 @@
  * slices that yield to the event loop.
  */
 
-import { SlicedJobs } from '@ottla/base/time'
 import { clientPattern } from '@ottla/config'
 import type { RequestOf, ResponseInputOf } from '@ottla/protocol'
 import { ListTransactions } from '@ottla/protocol/apis/66-list-transactions.ts'
@@ -21,13 +20,12 @@ type Parts = Pick<BrokerParts, 'transactions' | 'clock' | 'timers'>
 const STATES: readonly string[] = [...TRANSACTION_STATES, 'Dead', 'PrepareEpochFence']
 
 export function listTransactions(parts: Parts): ServedApi<typeof ListTransactions> {
-  const jobs = new SlicedJobs(parts)
   const handle: Handler<typeof ListTransactions> = async (context, request) => {
     const unknownStateFilters = request.stateFilters.filter((state) => !STATES.includes(state))
     try {
       const fits = filterOf(request, parts.clock.wallMs())
       const transactions = await parts.transactions.list()
-      const shown = await jobs.finish(matchingTransactions(transactions, context, fits))
+      const shown = await parts.timers.scheduler.finish('background', matchingTransactions(transactions, context, fits))
       return { errorCode: 0, unknownStateFilters, transactionStates: shown.map(row) }
     } catch (error) {
       return failedReply(request, protocolErrorOf(error))

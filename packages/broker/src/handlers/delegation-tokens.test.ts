@@ -190,32 +190,36 @@ test('delegation token requests require a configured secret key and an authentic
 
 test('describing thousands of tokens yields to the event loop, and looks up each principal only once', async () => {
   const time = new FakeTime()
-  let [nowMs, turns] = [0, 0]
   const tokens = Array.from({ length: 1_000 }, (_, i): [string, TokenImage] => {
     const renewers = i % 2 === 0 ? ['User:bob'] : []
     return [
       `${i}`,
-      { id: `${i}`, owner: 'User:ann', requester: 'User:ann', renewers, issuedMs: 0, maxMs: 1, expiryMs: 1 },
+      {
+        id: `${i}`,
+        owner: 'User:ann',
+        requester: 'User:ann',
+        renewers,
+        maxMs: 1,
+        expiryMs: 1,
+        // Describing a token takes a millisecond.
+        get issuedMs() {
+          time.stall(1)
+          return 0
+        },
+      },
     ]
   })
   const listeners = { listeners: 'PLAINTEXT://:1,SASL://:2', 'listener.security.protocol.map': 'SASL:SASL_SSL' }
   const parts = {
     config: () => brokerConfig({ ...listeners, 'delegation.token.secret.key': 'hush' }),
     image: () => ({ ...emptyImage, tokens: new Map(tokens) }),
-    // Each read of the clock advances it by a millisecond.
-    clock: { wallMs: () => nowMs, monotonicMs: () => nowMs++ },
-    timers: Object.assign(Object.create(time), {
-      endOfTurn(run: () => void) {
-        turns++
-        void Promise.resolve().then(run)
-      },
-    }),
+    timers: time,
   }
   const owners = Array.from({ length: 3_000 }, (_, i) => renewer(i === 2_999 ? 'bob' : `u${i}`))
   const client = { principal: 'User:ann', listener: 'SASL' }
-  const reply = await call(describeDelegationToken(parts), { version: 3, request: { owners }, client })
-  assert.equal(reply.tokens.length, 500)
-  assert.ok(turns >= 200, `${turns} turns`)
+  const reply = call(describeDelegationToken(parts), { version: 3, request: { owners }, client })
+  assert.ok(time.monotonicMs() < 10 && (await time.longestTurnMs()) < 10)
+  assert.deepEqual([(await reply).tokens.length, time.monotonicMs()], [500, 500])
 })
 
 test('a token that never expires reports Long.MAX as its expiry', async () => {

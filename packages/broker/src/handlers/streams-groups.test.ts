@@ -44,7 +44,7 @@ test('a streams group’s internal topics are created before its tasks are assig
     [5, 3],
   )
   await fixture.time.settle()
-  await fixture.time.advance(DELAY_MS)
+  await fixture.time.run(DELAY_MS)
   const { activeTasks, status, memberEpoch } = await beat(client, { memberEpoch: joined.memberEpoch, ...NOTHING })
   assert.deepEqual(status, [])
   assert.deepEqual(activeTasks, [

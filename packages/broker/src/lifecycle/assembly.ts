@@ -7,7 +7,6 @@
  * exist.
  */
 import { ByteBudget, randomUuid } from '@ottla/base'
-import { SlicedJobs } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import { type ChangeSet, DeletedTopics, endpointOf, MetadataWatcher, partitionCounter } from '@ottla/metadata'
 import { DescribeClock } from '@ottla/protocol/apis/10021-describe-clock.ts'
@@ -20,7 +19,6 @@ import {
   OpenSegments,
   ProducerBudget,
   type TailBudget,
-  WriteTurns,
 } from '@ottla/storage'
 import { ClockExchange } from '../cluster/clock/clock-exchange.ts'
 import { DeletionClock } from '../cluster/clock/deletion-clock.ts'
@@ -52,7 +50,7 @@ import type { BrokerParts } from '../handlers/request/broker-parts.ts'
 import type { RequestContext } from '../handlers/request/handler.ts'
 import { deadlineOf, respondOnceOpened } from '../handlers/request/usable-topics.ts'
 import { ConnectionLimits } from '../network/connection-limits.ts'
-import type { SendScheduler } from '../network/send-scheduler.ts'
+import type { RangeSending } from '../network/range-sending.ts'
 import { BatchInspector } from '../partition/leader/batch-inspector.ts'
 import { drainForTransfer } from '../partition/leader/transfer-hold.ts'
 import { LogCleaner } from '../partition/maintenance/log-cleaner.ts'
@@ -93,7 +91,7 @@ interface CommonParts {
   readonly lifetime: BrokerLifetime
   readonly storage: BrokerStorage
   readonly current: CurrentImage
-  readonly sends: SendScheduler
+  readonly sends: RangeSending
   readonly brokerId: number
   /** The unique id of this broker process in the cluster metadata. */
   readonly incarnation: string
@@ -351,7 +349,9 @@ function makeLogs(
   const { directories, syncs, isAlone } = storage
   const shares = memoryPools(config(), ports.memoryBytesMax())
   const tail = ports.openTail(shares.newestRecordBytes)
-  const filesMax = Math.min(OPEN_SEGMENTS_MAX, Math.ceil(ports.openFilesMax() * OPEN_FILES_SHARE))
+  const filesMax =
+    ports.probes?.knob('limit.open-segments') ??
+    Math.min(OPEN_SEGMENTS_MAX, Math.ceil(ports.openFilesMax() * OPEN_FILES_SHARE))
   // The cache of object store reads uses part of the response memory.
   const cacheBytesMax = makeRemoteStorage === null ? 0 : Math.floor(shares.replyBytes * OBJECTS_SHARE)
   const replyBytes = new ByteBudget('replies', shares.replyBytes - cacheBytesMax)
@@ -382,8 +382,6 @@ function makeLogs(
       producerBudget,
       guardedProducersMax: guardedProducersMax(ports.memoryBytesMax()),
       rejectedBatchesMax: rejectedBatchesMax(ports.memoryBytesMax()),
-      jobs: new SlicedJobs({ clock, timers }),
-      writeTurns: new WriteTurns({ clock, timers }),
       decoder,
       onLogClosed: () => lifetime.onShutdownStep?.('the logs to close'),
       remoteStorage: () => remoteStorage,
@@ -437,7 +435,7 @@ function openWatcher({ ports, lifetime, storage, current }: CommonParts): Promis
   return MetadataWatcher.open({
     store: storage.store,
     keeper: storage.copy,
-    time: ports,
+    scheduler: ports.timers.scheduler,
     onImage: (image) => current.publish(image),
     onFailure: (error) =>
       lifetime.fail(

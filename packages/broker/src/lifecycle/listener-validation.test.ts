@@ -131,7 +131,7 @@ async function change(
   const shared = { ports, config: () => config, image: () => withEndpoints(registered) }
   const listeners = new BrokerListeners({ ...shared, limits: new ConnectionLimits(), isAlone: true } as never)
   const budget = new ByteBudget('frames', 1_000_000)
-  await listeners.open({} as never, { frames: budget, replyBytes: budget, boundBefore: [], isHurried: () => false })
+  await listeners.open({} as never, { frames: budget, replyBytes: budget, boundBefore: [] })
   if (hasHttps) await listeners.httpCertificates()
   steps.length = 0
   const { pendingTimers } = time

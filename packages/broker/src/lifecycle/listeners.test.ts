@@ -14,7 +14,7 @@ import type { RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
 import type { ClientIdentity } from '../handlers/request/client-identity.ts'
 import { ConnectionLimits } from '../network/connection-limits.ts'
 import { CERTIFICATE_CHECK_MS, CERTIFICATE_SETTLED_MS } from '../network/listener-tls.ts'
-import { SendScheduler } from '../network/send-scheduler.ts'
+import { RangeSending } from '../network/range-sending.ts'
 import { allowAll } from '../security/authorizer.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { RawClient } from '../testing/raw-client.ts'
@@ -86,7 +86,7 @@ function listenersWith(dynamic: Settings = {}, more: Settings = {}, image = IMAG
   const listeners = new BrokerListeners({
     ports: ports as unknown as BrokerPorts,
     limits,
-    sends: new SendScheduler({ clock: time, timers: time, files: null, slicesBytesMax: 5 }),
+    sends: new RangeSending({ files: null, slicesBytesMax: 5 }),
     authorizer: allowAll,
     isAlone: true,
     config: () => config,
@@ -109,7 +109,6 @@ function listenersWith(dynamic: Settings = {}, more: Settings = {}, image = IMAG
         frames: new ByteBudget('frames', 1_000_000),
         replyBytes: new ByteBudget('replies', 1_000),
         boundBefore: [],
-        isHurried: () => false,
         onListeners: (opened) =>
           lists.push(opened.map((one) => `${one.name}:${one.bindPort}:${one.advertisedPort}`).join()),
         ...opening,

@@ -23,9 +23,8 @@ import type { ConnectionLimits } from '../network/connection-limits.ts'
 import { FramePool } from '../network/frame-pool.ts'
 import { BrokerListener, type ListenerOptions } from '../network/listener.ts'
 import type { ListenerTls, ListenerTlsOptions } from '../network/listener-tls.ts'
+import type { RangeSending } from '../network/range-sending.ts'
 import { RequestMemory } from '../network/request-memory.ts'
-import type { SendScheduler } from '../network/send-scheduler.ts'
-import { TurnBudget } from '../network/turn-budget.ts'
 import { UnsentResponses } from '../network/unsent-responses.ts'
 import type { Authorizer } from '../security/authorizer.ts'
 import type { SaslMechanism } from '../security/sasl/mechanism.ts'
@@ -43,7 +42,7 @@ const NO_SECRETS: ReadonlyMap<string, string> = new Map()
 interface Options {
   readonly ports: BrokerPorts
   readonly limits: ConnectionLimits
-  readonly sends: SendScheduler
+  readonly sends: RangeSending
   readonly authorizer: Authorizer
   /** Whether this is a single-broker cluster, which has no inter-broker connections. */
   readonly isAlone: boolean
@@ -52,8 +51,6 @@ interface Options {
 }
 
 interface OpenOptions extends Pick<ListenerOptions, 'replyBytes' | 'audit'>, Pick<StartOptions, 'services'> {
-  /** See `TurnBudgetOptions`. */
-  readonly isHurried: () => boolean
   readonly onListeners?: StartOptions['onListeners']
   readonly frames: ByteBudget
   /** The listeners before a restart within the process. One with port 0 keeps its port. */
@@ -61,7 +58,7 @@ interface OpenOptions extends Pick<ListenerOptions, 'replyBytes' | 'audit'>, Pic
 }
 
 /** The options that all listening sockets share. */
-type Shared = Pick<ListenerOptions, 'requests' | 'frames' | 'replyBytes' | 'pool' | 'turn' | 'unsent' | 'audit'> &
+type Shared = Pick<ListenerOptions, 'requests' | 'frames' | 'replyBytes' | 'pool' | 'unsent' | 'audit'> &
   Pick<StartOptions, 'services'>
 
 interface Bound {
@@ -113,9 +110,9 @@ export class BrokerListeners implements AsyncDisposable {
     })
   }
 
-  /** The connections whose requests wait for their turn. */
+  /** The connections whose requests wait in the scheduler. */
   get waitingCount(): number {
-    return this.#shared?.turn.waiting ?? 0
+    return this.#bound.values().reduce((sum, { socket }) => sum + socket.waitingCount, 0)
   }
 
   limits(): LimitUse[] {
@@ -138,7 +135,7 @@ export class BrokerListeners implements AsyncDisposable {
    * NetworkError. A broker never falls back to its static settings by itself, because they may trust a CA that an operator has withdrawn.
    */
   async open(requests: RequestDispatcher, options: OpenOptions): Promise<void> {
-    const { frames, boundBefore, onListeners, isHurried, ...shared } = options
+    const { frames, boundBefore, onListeners, ...shared } = options
     const { ports, config } = this.#options
     this.#onListeners = onListeners
     const pool = new FramePool({ bytesMax: Math.min(FRAME_POOL_BYTES_MAX, frames.bytesMax / POOL_DIVISOR) })
@@ -147,8 +144,9 @@ export class BrokerListeners implements AsyncDisposable {
       ...shared,
       requests,
       pool,
-      turn: new TurnBudget({ ...ports, isHurried }),
-      unsent: new UnsentResponses(memoryPools(config(), ports.memoryBytesMax()).unsentBytes),
+      unsent: new UnsentResponses(
+        ports.probes?.knob('limit.unsent-bytes') ?? memoryPools(config(), ports.memoryBytesMax()).unsentBytes,
+      ),
       frames: new RequestMemory(frames),
     }
     const opening = this.#openAll(config(), boundBefore)
@@ -185,7 +183,7 @@ export class BrokerListeners implements AsyncDisposable {
 
   async #open(wanted: Listener, port: number): Promise<void> {
     const { ports, config, limits, authorizer, sends } = this.#options
-    const { network, clock, timers, logger } = ports
+    const { network, clock, timers, logger, probes } = ports
     const { services, ...shared } = this.#shared!
     for (const warning of misleadingAddresses([wanted], config().isSet('advertised.listeners')))
       logger.warn(warning, { event: 'listener.address-misleading' })
@@ -204,6 +202,7 @@ export class BrokerListeners implements AsyncDisposable {
       ...(services && { http: (request) => services.respond(request, wanted.name) }),
       findHttpOwner: async (begin) => (await services?.ownerOf?.(begin, wanted.name)) ?? null,
       sends,
+      probes,
       clock,
       timers,
       logger,

@@ -182,12 +182,9 @@ async function listen(
   lifetime.parts.use(parts.audit)
   lifetime.parts.use(listeners)
   const audit = parts.audit?.trail
-  // Each commit of the controller takes several turns: for the store, for its watch, and for the fsync of the local copy.
-  const isHurried = () => parts.controller.limit.used > 0
   await listeners.open(requests, {
     frames,
     replyBytes,
-    isHurried,
     boundBefore,
     onListeners,
     audit,
@@ -285,6 +282,7 @@ async function serveHttp(
       producerBudget: parts.producerBudget,
       syncs: storage.syncs,
       connections: limits,
+      work: ports.timers.scheduler.stats,
       waitingConnections: () => listeners.waitingCount,
       limits: () => limitsOf(parts),
       shares: [frames, replyBytes],

@@ -17,6 +17,7 @@ const TOPIC = { topic: '' }
 const QUANTILE = { quantile: '0.5, 0.99, 0.999' }
 const POOL = { share: 'memory pool: request frames, replies' }
 const LIMIT = { limit: 'see the page Limits' }
+const WORK = { class: 'replication, sessions, requests, writes, connections, responses, background' }
 const MIRROR = { link: '', topic: '' }
 const SHARE_PARTITION = { group: '', topic: '', partition: 'only with metrics.partitions=true' }
 const REMOTE_OPERATION = { topic: '', operation: 'copy, fetch, delete' }
@@ -355,6 +356,10 @@ const PROCESS = {
   ottla_event_loop_delay_milliseconds: histogram('Delay of timers caused by a busy event loop.'),
   ottla_event_loop_delay_since_start_milliseconds: gauge('Event loop delay, as quantiles since the start.', QUANTILE),
   ottla_event_loop_turn_max_milliseconds: gauge('Longest event loop iteration since the previous scrape.'),
+  ottla_scheduler_busy_seconds_total: counter('Time of the event loop that a class of work has used.', WORK),
+  ottla_scheduler_wait_seconds_total: counter('Time that the steps of a class have waited in its queue.', WORK),
+  ottla_scheduler_steps_total: counter('Steps that have left the queue. Work that runs at once is not counted.', WORK),
+  ottla_scheduler_waiting_steps: gauge('Steps in the queue of a class.', WORK),
   process_resident_memory_bytes: gauge('Resident memory.'),
   process_cpu_seconds_total: counter('CPU time of all threads.'),
   process_start_time_seconds: gauge('Start time of the process, in seconds since the Unix epoch.'),

@@ -2,11 +2,13 @@
  * Writes the counters of the broker's components in the Prometheus text format (version 0.0.4) when `/metrics` is requested. definitions.ts
  * defines their names, types and help texts.
  */
+
 import type { ByteBudget, Counter, Histogram, LimitUse } from '@ottla/base'
 import type { SyncQueue } from '@ottla/base/disk'
 import { TASK_NAMES, type TaskHealth } from '@ottla/base/logging'
 import { histogramLines, type Labels, line, type ProcessStats, type Sample } from '@ottla/base/metrics'
 import type { FileSender } from '@ottla/base/sending'
+import type { WorkStats } from '@ottla/base/time'
 import { type MetadataImage, NO_LEADER, requiredInSync } from '@ottla/metadata'
 import { type OpenSegments, type ProducerBudget, RETENTION_REASONS, type TailBudget } from '@ottla/storage'
 import type { Journal } from '@ottla/storage/journal'
@@ -35,6 +37,7 @@ export interface MetricSources {
     readonly closed: Readonly<Record<string, Counter>>
   }
   readonly waitingConnections: () => number
+  readonly work: readonly WorkStats[]
   /** A name occurs several times if the limit applies to each part, such as each listener. */
   readonly limits: () => readonly LimitUse[]
   readonly fetchSessions: FetchSessions
@@ -150,6 +153,7 @@ export function metricsText(sources: MetricSources): string {
     cleanings(sources.cleaner),
     metric('ottla_event_loop_busy_seconds_total', sources.eventLoopBusyMs() * MS_IN_SECONDS),
     loopDelays(sources.loopDelay),
+    schedulerMetrics(sources.work),
     metric('ottla_event_loop_turn_max_milliseconds', sources.longestTurnMs()),
     metric('process_resident_memory_bytes', sources.residentBytes()),
     processMetrics(sources.process()),
@@ -240,6 +244,17 @@ function rangeMetrics({ sends, openSegments: { ranges } }: MetricSources): strin
       'ottla_file_range_revocations_total',
       Object.entries(ranges.revocations).map(([reason, { value }]) => [{ reason }, value]),
     ),
+  ].join('')
+}
+
+function schedulerMetrics(work: readonly WorkStats[]): string {
+  const byClass = (field: Exclude<keyof WorkStats, 'name'>, scale = 1) =>
+    work.map((one) => [{ class: one.name }, one[field] * scale] as const)
+  return [
+    metric('ottla_scheduler_busy_seconds_total', byClass('busyMs', MS_IN_SECONDS)),
+    metric('ottla_scheduler_wait_seconds_total', byClass('waitedMs', MS_IN_SECONDS)),
+    metric('ottla_scheduler_steps_total', byClass('steps')),
+    metric('ottla_scheduler_waiting_steps', byClass('waiting')),
   ].join('')
 }
 

@@ -3,11 +3,11 @@
  * open, it also measures the event loop delay.
  */
 
-import { deferred, type LimitUse } from '@ottla/base'
+import type { LimitUse } from '@ottla/base'
 import { type HttpHandler, type HttpResponse, HttpServer } from '@ottla/base/http'
 import { EventLoopDelay, LongestTurn, processStats } from '@ottla/base/metrics'
 import type { DescriptorBudget } from '@ottla/base/process'
-import { type Clock, PerTurnQueue, type Timers } from '@ottla/base/time'
+import type { Clock, Scheduler, Timers } from '@ottla/base/time'
 import type { ServerTls } from '@ottla/base/tls'
 import { type LocalReplicas, outOfSyncReplicas } from './in-sync.ts'
 import type { JudgedHealth } from './judged-health.ts'
@@ -15,7 +15,6 @@ import { type MetricSources, metricsText } from './metrics.ts'
 import { shareMetrics } from './share-metrics.ts'
 import { TopicMetrics } from './topic-metrics.ts'
 
-const SLICE_MS_MAX = 5
 const PART_LENGTH_MIN = 65_536
 
 /** Responds to a GET request for a path of ADMIN_ROUTES. */
@@ -111,10 +110,9 @@ export class AdminServer implements AsyncDisposable {
       { name: 'admin_connections', used: server.connectionCount, max: server.connectionsMax },
     ]
     const shown = { ...sources, limits, loopDelay, longestTurnMs: () => turns.takeMs(), process: processStats }
-    const texts = new SlicedTexts(options)
     const metrics = async function* () {
       const judged = await options.judge?.()
-      yield* texts.read(allMetrics(shown, topics.parts(judged?.groups), byPartition()))
+      yield* pacedText(options.timers.scheduler, allMetrics(shown, topics.parts(judged?.groups), byPartition()))
       if (judged !== undefined) yield judged.metrics
       if (options.otherMetrics !== undefined) yield await options.otherMetrics()
     }
@@ -167,39 +165,18 @@ function* allMetrics(
   yield* sources.late.clientTelemetry.made?.texts() ?? []
 }
 
-/**
- * Generates long responses for several clients in short time slices. All responses share one slice per event loop turn, because any client
- * that can reach the endpoint can send many requests at once.
- */
-export class SlicedTexts {
-  readonly #clock: Clock
-  readonly #slices: PerTurnQueue
-
-  constructor({ clock, timers }: { readonly clock: Clock; readonly timers: Pick<Timers, 'endOfTurn'> }) {
-    this.#clock = clock
-    this.#slices = new PerTurnQueue({ perTurnMax: 1, timers })
-  }
-
-  async *read(parts: Iterable<string>): AsyncGenerator<string, void, void> {
-    let text = ''
-    let startMs = await this.#slice()
-    for (const part of parts) {
-      text += part
-      if (this.#clock.monotonicMs() - startMs < SLICE_MS_MAX) continue
-      if (text.length > PART_LENGTH_MIN) {
-        yield text
-        text = ''
-      }
-      startMs = await this.#slice()
+/** Generates a long response as background work, because any client that can reach the endpoint can send many requests at once. */
+export async function* pacedText(scheduler: Scheduler, parts: Iterable<string>): AsyncGenerator<string, void, void> {
+  let text = ''
+  await scheduler.next('background')
+  for (const part of parts) {
+    text += part
+    if (scheduler.hasTime('background')) continue
+    if (text.length > PART_LENGTH_MIN) {
+      yield text
+      text = ''
     }
-    yield text
+    await scheduler.next('background')
   }
-
-  /** Waits for the next time slice, and resolves with its start time. */
-  async #slice(): Promise<number> {
-    const { promise, resolve } = deferred<void>()
-    this.#slices.add(resolve)
-    await promise
-    return this.#clock.monotonicMs()
-  }
+  yield text
 }

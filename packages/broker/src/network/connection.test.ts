@@ -4,6 +4,7 @@ import { ByteBudget, type Deferred, deferred } from '@ottla/base'
 import { type Connection, MemoryNetwork } from '@ottla/base/network'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import type { WorkClass } from '@ottla/base/time'
 import { type ResponseInputOf, ZERO_UUID } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -18,8 +19,7 @@ import { fetchRequest } from '../testing/broker-fixture.ts'
 import { RawClient, requestBytes } from '../testing/raw-client.ts'
 import { ClientConnection, REQUESTS_IN_FLIGHT_MAX, UNREAD_REPLY_BYTES_MAX } from './connection.ts'
 import { FramePool } from './frame-pool.ts'
-import { SendScheduler } from './send-scheduler.ts'
-import { TURN_MS_MAX, TurnBudget } from './turn-budget.ts'
+import { RangeSending } from './range-sending.ts'
 import { LARGE_RESPONSE_BYTES_MIN, UnsentResponses } from './unsent-responses.ts'
 
 type Reply = ResponseInputOf<typeof Fetch>
@@ -57,9 +57,8 @@ class Fixture {
   readonly time = new FakeTime()
   readonly logger = new MemoryLogger()
   readonly share = new ByteBudget('frames', 10_000_000)
-  readonly turn = new TurnBudget({ clock: this.time, timers: this.time })
   readonly unsent = new UnsentResponses(100_000_000)
-  readonly sends = new SendScheduler({ clock: this.time, timers: this.time, files: null })
+  readonly sends = new RangeSending({ files: null })
   readonly calls: Call[] = []
   /** The handler for subsequent requests. By default, the response is deferred until the test resolves it. */
   handle: (call: Call) => Handled<Reply> = ({ reply }) => reply.promise
@@ -102,7 +101,6 @@ class Fixture {
           frameBytesMax: 1_000_000,
           client: fixture.identity,
           pool: new FramePool({ bytesMax: 1_000_000 }),
-          turn: fixture.turn,
           unsent: fixture.unsent,
           sends: fixture.sends,
           onClose: () => fixture.closed++,
@@ -544,28 +542,12 @@ test('serves requests that arrive in chunks of any length', async () => {
   assert.deepEqual(fixture.arrived(), ids(20))
 })
 
-test('a connection that exceeds its time budget resumes in the next event loop iteration, preserving request order', async () => {
-  const fixture = await Fixture.open()
-  assert.equal(fixture.turn.isSpent(), false)
-  fixture.time.stall(TURN_MS_MAX)
-  const bytes = requestBytes(Fetch, VERSION, PIPELINED, { correlationId: 1, clientId: null })
-  fixture.turn.rest(() => {
-    assert.equal(fixture.calls.length, 0, 'Connections that waited earlier go first')
-    fixture.time.stall(TURN_MS_MAX)
-  }, 'control')
-  fixture.client.write(bytes.subarray(0, 10))
-  fixture.client.write(bytes.subarray(10))
-  await fixture.time.settle()
-  assert.equal(fixture.calls.length, 1)
-  assert.equal(fixture.turn.isSpent(), false, 'No connection is waiting')
-})
-
 test('the requests of a single read are spread over several turns if they exceed the time budget', async () => {
   const fixture = await Fixture.open()
   let callsInFirstTurn = 0
   fixture.handle = () => {
     if (fixture.calls.length === 1) fixture.time.endOfTurn(() => (callsInFirstTurn = fixture.calls.length))
-    fixture.time.stall(TURN_MS_MAX / 2)
+    fixture.time.stall(5)
     return EMPTY_REPLY
   }
   await fixture.write(...Array(20).fill(METADATA))
@@ -616,25 +598,6 @@ test('a throttled connection completes a partially received request and releases
   assert.deepEqual(fixture.arrived(), [3])
 })
 
-test('a connection waits among those that move records only if it is a client’s, and has last produced or fetched', async (t) => {
-  for (const [last, isOfBroker, lane] of [
-    [REQUESTS.produce, false, 'data'],
-    [REQUESTS.consumerFetch, false, 'data'],
-    [REQUESTS.consumerFetch, true, 'control'],
-    [METADATA, false, 'control'],
-  ] as const) {
-    const fixture = await Fixture.open()
-    Object.defineProperty(fixture.connection, 'isOfBroker', { value: isOfBroker })
-    const rest = t.mock.method(fixture.turn, 'rest')
-    fixture.handle = () => {
-      fixture.time.stall(TURN_MS_MAX)
-      return EMPTY_REPLY
-    }
-    await fixture.write(last, last)
-    assert.equal(rest.mock.calls[0]!.arguments[1], lane)
-  }
-})
-
 test('while unsent responses fill their memory, a client waits only until it has read its own', async () => {
   const fixture = await Fixture.open()
   fixture.holdForOther(fixture.unsent.bytesMax)
@@ -664,19 +627,6 @@ test('a client whose unread response is dropped is disconnected, and a broker is
     await fixture.time.settle()
     assert.deepEqual([fixture.closed, fixture.unsent.bytes], [isOfBroker ? 0 : 1, 2 * halfBytes])
   }
-})
-
-test('a follower that has not proven to be a broker is scheduled as one', async (t) => {
-  const fixture = await Fixture.open()
-  const [rest, add] = [t.mock.method(fixture.turn, 'rest'), t.mock.method(fixture.sends, 'add')]
-  fixture.handle = ({ context }) => {
-    context.acceptFollower()
-    fixture.time.stall(TURN_MS_MAX)
-    return replyOf(900_000)
-  }
-  await fixture.send(1, 2)
-  assert.deepEqual([rest.mock.calls[0]!.arguments[1], add.mock.calls[0]!.arguments[1]], ['control', 'brokers'])
-  assert.equal(fixture.connection.isOfBroker, false)
 })
 
 test('a response is counted until it is sent if it is large, unless it has reserved its memory', async (t) => {
@@ -709,34 +659,59 @@ test('a small response is counted while its client has not read the earlier ones
   assert.deepEqual([fixture.arrived(), fixture.unsent.bytes], [[1, 2], 0])
 })
 
-test('a request that arrives when the time budget is spent waits behind the connections that already wait', async () => {
-  const fixture = await Fixture.open()
-  const { time, turn, calls } = fixture
-  const seen: number[] = []
-  turn.isSpent()
-  time.stall(TURN_MS_MAX)
-  turn.rest(() => seen.push(calls.length), 'control')
-  for (const piece of [METADATA.subarray(0, 9), METADATA.subarray(9)]) fixture.socket.handlers.onData(piece)
-  assert.deepEqual([calls.length, turn.waiting], [0, 2])
-  await time.settle()
-  assert.deepEqual([seen, calls.length], [[0], 1])
-})
+/** Queues 100 ms of other work, and returns how much of it has run. */
+function addBacklog(time: FakeTime, name: WorkClass): { doneMs: number } {
+  const backlog = { doneMs: 0 }
+  for (let step = 0; step < 100; step++) {
+    time.scheduler.add(name, () => {
+      time.stall(1)
+      backlog.doneMs++
+    })
+  }
+  return backlog
+}
 
-test('a large response goes ahead of the clients that wait to send only if it is for a broker', async (t) => {
-  for (const isOfBroker of [true, false]) {
-    const fixture = await Fixture.open()
-    Object.defineProperty(fixture.connection, 'isOfBroker', { value: isOfBroker })
-    const write = t.mock.method(fixture.socket, 'write')
-    let wasAhead: boolean | null = null
-    const send = (): number => {
-      wasAhead = write.mock.callCount() > 0
-      return 0
+for (const [peer, request, ownClass] of [
+  ['client', REQUESTS.produce, 'requests'],
+  ['client', REQUESTS.consumerFetch, 'requests'],
+  ['client', METADATA, 'sessions'],
+  ['isBroker', METADATA, 'replication'],
+  ['isFollower', REQUESTS.consumerFetch, 'replication'],
+] as const) {
+  test(`a request with key ${request[5]} (${peer}) waits only behind the class ${ownClass}, even if it has begun to arrive`, async () => {
+    for (const name of ['replication', 'sessions', 'requests', 'responses'] as const) {
+      for (const earlyBytes of [0, 9]) {
+        const fixture = await Fixture.open()
+        if (peer !== 'client') Object.defineProperty(fixture.identity, peer, { value: true })
+        const arrive = (bytes: Buffer) => fixture.socket.handlers.onData(bytes)
+        arrive(request.subarray(0, earlyBytes))
+        const backlog = addBacklog(fixture.time, name)
+        const waitedMs: number[] = []
+        fixture.handle = ({ reply }) => {
+          waitedMs.push(backlog.doneMs)
+          return reply.promise
+        }
+        arrive(request.subarray(earlyBytes, 12))
+        arrive(request.subarray(12))
+        assert.equal(fixture.connection.isQueued, name === ownClass)
+        await fixture.time.settle()
+        assert.deepEqual([waitedMs, fixture.connection.isQueued], [[name === ownClass ? 100 : 0], false])
+      }
     }
-    fixture.handle = () => {
-      fixture.sends.add({ send }, 'clients')
+  })
+}
+
+test('a large response goes ahead of those for consumers only if it is for a follower', async (t) => {
+  for (const isFollower of [true, false]) {
+    const fixture = await Fixture.open()
+    const backlog = addBacklog(fixture.time, 'responses')
+    const waitedMs: number[] = []
+    t.mock.method(fixture.socket, 'write', () => void waitedMs.push(backlog.doneMs))
+    fixture.handle = ({ context }) => {
+      if (isFollower) context.acceptFollower()
       return replyOf(900_000)
     }
     await fixture.send(1)
-    assert.deepEqual([wasAhead, fixture.arrived()], [isOfBroker, [1]])
+    assert.equal(waitedMs[0]! < 10, isFollower)
   }
 })

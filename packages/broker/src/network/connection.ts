@@ -6,14 +6,15 @@
  * a disconnect during a long poll is detected immediately.
  *
  * Three limits bound the memory that a client can use: the number of requests in flight, the number of unread response bytes, and the
- * memory budget for request frames. The socket is paused when any of these limits is reached, and when the request time budget of the
- * current event loop turn is exhausted (turn-budget.ts). unsent-responses.ts bounds the unread responses of all clients together.
+ * memory budget for request frames. The socket is paused when any of these limits is reached, and while a request waits in the
+ * scheduler. unsent-responses.ts bounds the unread responses of all clients together.
  */
 import { assert, errorMessageOf } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { HandshakeError, type Connection as Socket } from '@ottla/base/network'
+import type { WithProbes } from '@ottla/base/probes'
 import type { MessagePart } from '@ottla/base/sending'
-import type { Clock, Timer, Timers } from '@ottla/base/time'
+import type { Clock, Timer, Timers, WorkClass } from '@ottla/base/time'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import {
@@ -33,11 +34,10 @@ import type { ClientIdentity } from '../handlers/request/client-identity.ts'
 import { ConnectionCloseError } from '../handlers/request/handler.ts'
 import { apiKeyAt, FrameAssembler } from './frame-assembler.ts'
 import type { FramePool } from './frame-pool.ts'
+import type { RangeSending } from './range-sending.ts'
 import type { FrameShare } from './request-memory.ts'
 import { ResponseWriter } from './response-writer.ts'
 import type { SaslAuthenticator } from './sasl-authenticator.ts'
-import type { SendScheduler } from './send-scheduler.ts'
-import type { Lane, TurnBudget } from './turn-budget.ts'
 import { LARGE_RESPONSE_BYTES_MIN, type UnsentResponses } from './unsent-responses.ts'
 
 /**
@@ -48,7 +48,7 @@ export const REQUESTS_IN_FLIGHT_MAX = 2_048
 /** No new request starts while the client's unread response bytes, in the socket or queued for it, exceed this limit. */
 export const UNREAD_REPLY_BYTES_MAX = 1_048_576
 
-export interface ClientConnectionOptions {
+export interface ClientConnectionOptions extends WithProbes {
   readonly socket: Socket
   readonly client: ClientIdentity
   readonly requests: Pick<RequestDispatcher, 'handle'>
@@ -66,8 +66,7 @@ export interface ClientConnectionOptions {
   /** Called when a request has to wait for memory from `frames`. */
   readonly waits?: () => void
   readonly pool: FramePool
-  readonly turn: TurnBudget
-  readonly sends: SendScheduler
+  readonly sends: RangeSending
   readonly unsent: UnsentResponses
   /** Called before the connection closes because `unsent` has dropped one of its responses. */
   readonly onDropped?: (connection: ClientConnection) => void
@@ -105,6 +104,8 @@ interface Slot {
 export class ClientConnection {
   readonly #options: ClientConnectionOptions
   readonly #socket: Socket
+  readonly #requestsInFlightMax: number
+  readonly #unreadBytesMax: number
   readonly #writer: ResponseWriter
   readonly #assembler: FrameAssembler
   readonly #authenticator: SaslAuthenticator | null
@@ -128,9 +129,11 @@ export class ClientConnection {
   #pipelinedKey: number | null = null
   /** Whether a handler has called `holdNext`, and its promise has not settled. */
   #isHeld = false
-  /** Whether the connection has yielded, and resumes in a later event loop iteration. */
-  #hasYielded = false
-  #lastKey: number | null = null
+  #isQueued = false
+  /** Whether the scheduler has just resumed the connection. One request then starts even without time, so that each step makes progress. */
+  #isResumed = false
+  /** The class of the latest request. */
+  #workClass: WorkClass = 'sessions'
   /** Set while the client is throttled by a quota. */
   #pause: { readonly endMs: number; readonly timer: Timer } | null = null
   #socketPaused = false
@@ -160,10 +163,15 @@ export class ClientConnection {
   constructor(options: ClientConnectionOptions) {
     this.#options = options
     this.#socket = options.socket
+    this.#requestsInFlightMax = options.probes?.knob('limit.requests-in-flight') ?? REQUESTS_IN_FLIGHT_MAX
+    this.#unreadBytesMax = options.probes?.knob('limit.unread-bytes') ?? UNREAD_REPLY_BYTES_MAX
     this.#isHandshaking = options.principalOf !== undefined
     this.#writer = new ResponseWriter({
       socket: options.socket,
       sends: options.sends,
+      probes: options.probes,
+      clock: options.clock,
+      scheduler: options.timers.scheduler,
       isEncrypted: options.principalOf !== undefined,
       isOfBroker: () => this.#hasPriority,
       aborted: (reason) => this.#logAborted(reason),
@@ -175,7 +183,7 @@ export class ClientConnection {
       frameBytesMax: options.frameBytesMax,
       share: options.frames,
       pool: options.pool,
-      mayStart: (apiKey) => this.#isNext(apiKey),
+      mayStart: (apiKey) => this.#mayStart(apiKey),
       frame: (buffer, start, end) => this.#handle(buffer, start, end),
       stalled: (stalled) => this.#setPaused(stalled),
       ...(options.waits && { waits: options.waits }),
@@ -216,6 +224,11 @@ export class ClientConnection {
 
   get requestsInFlight(): number {
     return this.#slotCount
+  }
+
+  /** Whether the next request waits in the scheduler. */
+  get isQueued(): boolean {
+    return this.#isQueued
   }
 
   /** Whether the peer has proven that it is a broker of this cluster. */
@@ -311,31 +324,34 @@ export class ClientConnection {
   #received(bytes: Buffer): void {
     this.#receivedBytes += bytes.length
     this.#options.client.uncountedMs += TRANSFER_MS + bytes.length * TRANSFER_BYTE_MS
-    if (this.#options.turn.isSpent()) this.#yield()
+    // The frames of many connections may have begun in earlier turns, and end in this one.
+    if (this.#assembler.holdsBytes && !this.#takesTime()) this.#assembler.rest()
     this.#assembler.push(bytes)
   }
 
-  #isNext(apiKey: number): boolean {
-    return this.#pendingResponses === 0 || apiKey === this.#pipelinedKey
+  #mayStart(apiKey: number): boolean {
+    if (this.#pendingResponses > 0 && apiKey !== this.#pipelinedKey) return false
+    const movesRecords = apiKey === Produce.key || apiKey === Fetch.key || apiKey === SHARE_FETCH_KEY
+    if (this.#hasPriority) this.#workClass = 'replication'
+    else this.#workClass = movesRecords ? 'requests' : 'sessions'
+    return this.#takesTime()
   }
 
-  #yield(): void {
-    if (this.#hasYielded) return
-    this.#hasYielded = true
-    this.#assembler.rest()
-    this.#options.turn.rest(this.#wake, this.#lane)
+  /** Returns whether the connection may work now. Otherwise it is queued, and continues by itself. */
+  #takesTime(): boolean {
+    if (this.#isQueued) return false
+    const { scheduler } = this.#options.timers
+    if (this.#isResumed || scheduler.hasTime(this.#workClass)) return true
+    this.#isQueued = true
+    scheduler.add(this.#workClass, this.#resume)
+    return false
   }
 
-  /** The previous request predicts the next one, because clients have separate connections for records and for their coordinator. */
-  get #lane(): Lane {
-    const key = this.#lastKey
-    const movesRecords = key === Produce.key || key === Fetch.key || key === SHARE_FETCH_KEY
-    return movesRecords && !this.#hasPriority ? 'data' : 'control'
-  }
-
-  readonly #wake = (): void => {
-    this.#hasYielded = false
+  readonly #resume = (): void => {
+    this.#isQueued = false
+    this.#isResumed = true
     if (!this.#closed) this.#continue()
+    this.#isResumed = false
   }
 
   /**
@@ -361,7 +377,7 @@ export class ClientConnection {
     if (this.#ending || this.#closed) return false
     const now = this.#options.clock.monotonicMs()
     this.#lastActiveMs = now
-    this.#lastKey = apiKeyAt(buffer, start)
+    this.#isResumed = false
     const slot = this.#addSlot()
     try {
       const frame = { buffer, start, end, isPipelined: this.#pendingResponses > 0 }
@@ -376,8 +392,6 @@ export class ClientConnection {
       this.#complete(slot, null)
       this.#reject(errorMessageOf(error))
     }
-    // One read may contain thousands of requests, and buffered requests also start when a response completes.
-    if (this.#options.turn.isOver(now)) this.#yield()
     return this.#acceptsNext()
   }
 
@@ -527,7 +541,7 @@ export class ClientConnection {
   #send(reply: EncodedReply): void {
     const { parts, release } = reply
     const bytes = bytesOf(reply)
-    const mayBlock = this.#unreadBytes >= UNREAD_REPLY_BYTES_MAX
+    const mayBlock = this.#unreadBytes >= this.#unreadBytesMax
     this.#unsentBytes -= bytes
     this.#options.client.uncountedMs += TRANSFER_MS + bytes * TRANSFER_BYTE_MS
     this.#lastActiveMs = this.#options.clock.monotonicMs()
@@ -550,12 +564,12 @@ export class ClientConnection {
   #hasCapacity(): boolean {
     return (
       !this.#isHeld &&
-      !this.#hasYielded &&
+      !this.#isQueued &&
       !this.#ending &&
       this.#gracefulClose !== 'responding' &&
       !this.#closed &&
-      this.requestsInFlight < REQUESTS_IN_FLIGHT_MAX &&
-      this.#unreadBytes < UNREAD_REPLY_BYTES_MAX &&
+      this.requestsInFlight < this.#requestsInFlightMax &&
+      this.#unreadBytes < this.#unreadBytesMax &&
       !this.exhaustsResponseMemory
     )
   }

@@ -17,10 +17,9 @@ import { RawClient } from '../testing/raw-client.ts'
 import { ConnectionLimits } from './connection-limits.ts'
 import { FramePool } from './frame-pool.ts'
 import { BrokerListener, type ListenerOptions } from './listener.ts'
+import { RangeSending } from './range-sending.ts'
 import { RequestMemory } from './request-memory.ts'
 import { AUTH_MS_MAX } from './sasl-authenticator.ts'
-import { SendScheduler } from './send-scheduler.ts'
-import { TurnBudget } from './turn-budget.ts'
 import { UnsentResponses } from './unsent-responses.ts'
 
 interface Script {
@@ -80,8 +79,7 @@ async function connected({ principalOf, next, idleMsMax = -1 }: Script) {
     frames: new RequestMemory(new ByteBudget('frames', 1_000_000)),
     replyBytes,
     pool: new FramePool({ bytesMax: 0 }),
-    turn: new TurnBudget({ clock: time, timers: time }),
-    sends: new SendScheduler({ clock: time, timers: time, files: null }),
+    sends: new RangeSending({ files: null }),
     unsent: new UnsentResponses(1_000_000),
     clock: time,
     timers: time,

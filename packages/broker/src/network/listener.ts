@@ -6,6 +6,7 @@ import { ByteBudget, type Deferred, deferred, type LimitUse } from '@ottla/base'
 import type { HttpHandler } from '@ottla/base/http'
 import type { LogFields, Logger } from '@ottla/base/logging'
 import type { Listening, Network, NetworkError, Connection as Socket } from '@ottla/base/network'
+import type { WithProbes } from '@ottla/base/probes'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import type { AuditTrail } from '../audit/audit-trail.ts'
@@ -20,10 +21,9 @@ import type { ConnectionLimits } from './connection-limits.ts'
 import type { Arrival } from './connection-rates.ts'
 import type { FramePool } from './frame-pool.ts'
 import type { ListenerTls } from './listener-tls.ts'
+import type { RangeSending } from './range-sending.ts'
 import { RequestMemory } from './request-memory.ts'
 import { SaslAuthenticator } from './sasl-authenticator.ts'
-import type { SendScheduler } from './send-scheduler.ts'
-import type { TurnBudget } from './turn-budget.ts'
 import type { UnsentResponses } from './unsent-responses.ts'
 
 /** Grace period for clients to read their last responses during shutdown. */
@@ -52,7 +52,7 @@ const LOGIN_FAILURES = {
   SASL: 'the broker closed the connection before the client had authenticated',
 }
 
-export interface ListenerOptions {
+export interface ListenerOptions extends WithProbes {
   readonly name: string
   readonly host: string
   readonly port: number
@@ -81,8 +81,7 @@ export interface ListenerOptions {
   readonly frames: RequestMemory
   readonly replyBytes: ByteBudget
   readonly pool: FramePool
-  readonly turn: TurnBudget
-  readonly sends: SendScheduler
+  readonly sends: RangeSending
   readonly unsent: UnsentResponses
   readonly clock: Clock
   readonly timers: Timers
@@ -145,6 +144,10 @@ export class BrokerListener implements AsyncDisposable {
 
   get connectionCount(): number {
     return this.#connections.size
+  }
+
+  get waitingCount(): number {
+    return this.#connections.values().reduce((sum, { isQueued }) => sum + Number(isQueued), 0)
   }
 
   /** The use of the limits that each listener has for itself. */

@@ -7,8 +7,8 @@ import type { FileRange, MessagePart } from '@ottla/base/sending'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryFileSender } from '@ottla/base/testing/memory-file-sender.ts'
 import { CorruptLogError } from '@ottla/storage'
-import { CACHED_MS_MAX, DIRECT_BYTES_MAX, ResponseWriter } from './response-writer.ts'
-import { BYTES_PER_MS, SEND_TURN_MS_MAX, SendScheduler, SLICE_BYTES_MIN } from './send-scheduler.ts'
+import { RangeSending, SLICE_BYTES_MIN } from './range-sending.ts'
+import { CACHED_MS_MAX, DIRECT_BYTES_MAX, PIECE_BYTES_MAX, ResponseWriter } from './response-writer.ts'
 
 const CONTENT = Buffer.from(Uint32Array.from({ length: 300_000 }, (_, index) => index).buffer)
 
@@ -20,12 +20,19 @@ async function fixture(random?: Random) {
   const file = disk.open('/file', { create: true })
   file.write(CONTENT, 0)
   const files = new MemoryFileSender(random && { random })
-  const sends = new SendScheduler({ clock: time, timers: time, files, slicesBytesMax: SLICES_BYTES_MAX })
+  const sends = new RangeSending({ files, slicesBytesMax: SLICES_BYTES_MAX })
   const network = new MemoryNetwork({ timers: time })
   const events: string[] = []
   let writer!: ResponseWriter
   const accept = (socket: Connection): void => {
-    writer = new ResponseWriter({ socket, sends, isEncrypted: false, aborted: (reason) => events.push(reason) })
+    writer = new ResponseWriter({
+      socket,
+      sends,
+      clock: time,
+      scheduler: time.scheduler,
+      isEncrypted: false,
+      aborted: (reason) => events.push(reason),
+    })
     socket.handlers = { onData: () => {}, onClose: () => writer.close() }
   }
   await network.join('broker').listen({ host: 'broker', port: 1, accept })
@@ -123,23 +130,31 @@ test('a range is not released while the thread pool reads it, even if the connec
   assert.deepEqual(events, ['closed', 'released'])
 })
 
-test('a turn sends a bounded number of bytes over all connections, and each connection gets its share', () => {
+test('a turn sends a bounded number of bytes over all connections, and each connection gets its share', async () => {
   const time = new FakeTime()
-  const sends = new SendScheduler({ clock: time, timers: time, files: null })
+  const sends = new RangeSending({ files: null })
   const response = Array.from({ length: 20 }, () => CONTENT)
   const sent = Array.from({ length: 50 }, () => ({ bytes: 0 }))
   for (const own of sent) {
     const write = (parts: readonly Uint8Array[]): void => {
       for (const { length } of parts) own.bytes += length
+      time.stall(0.25)
     }
     const socket = { bufferedBytes: 0, write } as unknown as Connection
-    new ResponseWriter({ socket, sends, isEncrypted: false, aborted: () => {} }).write(response, 20 * CONTENT.length)
+    new ResponseWriter({
+      socket,
+      sends,
+      clock: time,
+      scheduler: time.scheduler,
+      isEncrypted: false,
+      aborted: () => {},
+    }).write(response, 20 * CONTENT.length)
   }
   for (let [turn, before] = [0, 0]; turn < 120; turn++) {
     time.turn()
+    await new Promise(setImmediate)
     const total = sent.reduce((sum, { bytes }) => sum + bytes, 0)
-    assert.equal(total > before, turn === 0 || turn % 2 === 1, 'a turn without sends follows each short one')
-    assert.ok(total - before <= 2 * SEND_TURN_MS_MAX * BYTES_PER_MS.copy)
+    assert.ok(total > before && total - before <= PIECE_BYTES_MAX.plain)
     before = total
   }
   const shares = sent.map(({ bytes }) => bytes)
@@ -181,7 +196,7 @@ for (const way of ['sendfile', 'copy', 'disk'] as const) {
 }
 
 /** Whether no slice is in use. */
-function hasAllSlices({ slices }: SendScheduler): boolean {
+function hasAllSlices({ slices }: RangeSending): boolean {
   const largest = 1024 * 1024
   return Array.from({ length: SLICES_BYTES_MAX / largest }, () => slices.take(largest)).at(-1)!.length === largest
 }
@@ -249,9 +264,16 @@ test('bytes that bypass the socket count as taken, so that a reader of ranges is
   const time = new FakeTime()
   const file = new MemoryDisk().open('/file', { create: true })
   file.write(CONTENT, 0)
-  const sends = new SendScheduler({ clock: time, timers: time, files: new MemoryFileSender() })
+  const sends = new RangeSending({ files: new MemoryFileSender() })
   const socket = { bufferedBytes: 0, takenBytes: 7, write() {} } as unknown as Connection
-  const writer = new ResponseWriter({ socket, sends, isEncrypted: false, aborted: () => {} })
+  const writer = new ResponseWriter({
+    socket,
+    sends,
+    clock: time,
+    scheduler: time.scheduler,
+    isEncrypted: false,
+    aborted: () => {},
+  })
   writer.write(
     [Buffer.from('head'), { file, position: 0, length: 100, cachedMs: 0, revocation: null } as unknown as FileRange],
     104,
@@ -260,20 +282,26 @@ test('bytes that bypass the socket count as taken, so that a reader of ranges is
   assert.deepEqual([writer.takenBytes, writer.bufferedBytes], [111, 0])
 })
 
-for (const [isEncrypted, shareMs, pieceBytes] of [
-  [false, 0.125, BYTES_PER_MS.sendfile / 8],
-  [true, 0.125, BYTES_PER_MS.encrypted / 8],
-  [true, 4, 256 * 1024],
+for (const [isEncrypted, pieceBytes] of [
+  [false, PIECE_BYTES_MAX.plain],
+  [true, PIECE_BYTES_MAX.encrypted],
 ] as const) {
-  test(`a share of ${shareMs} ms reads a range in pieces of ${pieceBytes} bytes ${isEncrypted ? 'with' : 'without'} TLS`, async () => {
-    const { sends, files, range } = await fixture()
+  test(`a range is read in pieces of ${pieceBytes} bytes ${isEncrypted ? 'with' : 'without'} TLS`, async () => {
+    const { time, sends, files, range } = await fixture()
     files.isEncrypting = true
     const sizes: number[] = []
     const write = ([piece]: Buffer[]) => void sizes.push(piece!.length)
     const socket = { write, bufferedBytes: 1 } as unknown as Connection
-    const writer = new ResponseWriter({ socket, sends, isEncrypted, aborted: assert.fail })
+    const writer = new ResponseWriter({
+      socket,
+      sends,
+      clock: time,
+      scheduler: time.scheduler,
+      isEncrypted,
+      aborted: assert.fail,
+    })
     writer.write([range()], CONTENT.length)
-    writer.send(shareMs)
+    await time.settle()
     assert.deepEqual([sizes, sends.slices.usedBytes >= pieceBytes], [[pieceBytes], true])
   })
 }
@@ -286,7 +314,15 @@ test('the response of a broker is sent before that of a client that has waited l
     ['broker', { isOfBroker: () => true }],
   ] as const) {
     const socket = { write: () => void order.push(name), bufferedBytes: 1 } as unknown as Connection
-    const writer = new ResponseWriter({ socket, sends, isEncrypted: false, aborted: assert.fail, ...options })
+    const writer = new ResponseWriter({
+      socket,
+      sends,
+      clock: time,
+      scheduler: time.scheduler,
+      isEncrypted: false,
+      aborted: assert.fail,
+      ...options,
+    })
     writer.write([CONTENT], CONTENT.length)
   }
   await time.settle()

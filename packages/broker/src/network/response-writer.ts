@@ -1,6 +1,6 @@
 /**
  * Writes the responses of one connection to its socket, in order. A small response is written at once. A large one, and one that contains
- * a range of a file, is sent in pieces when the scheduler allows it (send-scheduler.ts), and only while the socket accepts bytes.
+ * a range of a file, is sent in pieces when the scheduler has time, and only while the socket accepts bytes.
  *
  * A piece of a range is sent in one of three ways, and none of them waits for the disk on the event loop:
  * - from the page cache with sendfile;
@@ -13,15 +13,11 @@
  */
 import { DiskError } from '@ottla/base/disk'
 import type { Connection as Socket } from '@ottla/base/network'
+import type { WithProbes } from '@ottla/base/probes'
 import { type FileRange, type FileSpan, isFileRange, type MessagePart } from '@ottla/base/sending'
+import type { Clock, Scheduler, WorkClass } from '@ottla/base/time'
 import { CorruptLogError } from '@ottla/storage'
-import {
-  BYTES_PER_MS,
-  ENCRYPTED_PIECE_BYTES_MAX,
-  type ScheduledSender,
-  type SendScheduler,
-  SLICE_BYTES_MIN,
-} from './send-scheduler.ts'
+import { type RangeSending, SLICE_BYTES_MIN } from './range-sending.ts'
 
 /** A response without ranges is written at once up to this size. */
 export const DIRECT_BYTES_MAX = 256 * 1024
@@ -30,12 +26,17 @@ export const DIRECT_BYTES_MAX = 256 * 1024
  * would gain little.
  */
 export const CACHED_MS_MAX = 10
-/** The estimated cost of a system call, apart from its bytes. */
-const CALL_MS = 0.01
+/**
+ * The most that one system call sends, which takes a few tenths of a millisecond. A stalled TLS connection keeps its last piece, and as
+ * much again in encrypted form.
+ */
+export const PIECE_BYTES_MAX = { plain: 1024 * 1024, encrypted: 256 * 1024 } as const
 
-export interface ResponseWriterOptions {
+export interface ResponseWriterOptions extends WithProbes {
   readonly socket: Socket
-  readonly sends: SendScheduler
+  readonly sends: RangeSending
+  readonly clock: Clock
+  readonly scheduler: Scheduler
   readonly isEncrypted: boolean
   /** Whether the peer is known by now to be a broker. Default: false. */
   readonly isOfBroker?: () => boolean
@@ -43,11 +44,13 @@ export interface ResponseWriterOptions {
   readonly aborted: (reason: string) => void
 }
 
-export class ResponseWriter implements ScheduledSender {
+export class ResponseWriter {
   readonly #socket: Socket
-  readonly #sends: SendScheduler
+  readonly #sends: RangeSending
   readonly #aborted: (reason: string) => void
-  readonly #copiedBytesPerMs: number
+  readonly #clock: Clock
+  readonly #scheduler: Scheduler
+  readonly #pieceBytesMax: number
   readonly #isOfBroker: () => boolean
   /** The parts that are not sent yet. The `written` callback of a response follows its parts. */
   #queue: (MessagePart | (() => void))[] = []
@@ -66,12 +69,15 @@ export class ResponseWriter implements ScheduledSender {
   /** The bytes that the kernel has accepted from the `FileSender`, which the socket does not count. */
   #bypassedBytes = 0
 
-  constructor({ socket, sends, isEncrypted, isOfBroker = () => false, aborted }: ResponseWriterOptions) {
+  constructor(options: ResponseWriterOptions) {
+    const { socket, sends, clock, scheduler, probes, isEncrypted, isOfBroker = () => false, aborted } = options
     this.#isOfBroker = isOfBroker
     this.#socket = socket
     this.#sends = sends
     this.#aborted = aborted
-    this.#copiedBytesPerMs = isEncrypted ? BYTES_PER_MS.encrypted : BYTES_PER_MS.copy
+    this.#clock = clock
+    this.#scheduler = scheduler
+    this.#pieceBytesMax = probes?.knob('limit.piece-bytes') ?? PIECE_BYTES_MAX[isEncrypted ? 'encrypted' : 'plain']
   }
 
   /** See `Connection`. */
@@ -85,7 +91,8 @@ export class ResponseWriter implements ScheduledSender {
 
   /** Like `Connection.write`. `bytes` is the size of all parts. */
   write(parts: readonly MessagePart[], bytes: number, written?: () => void): void {
-    const isDirect = bytes <= DIRECT_BYTES_MAX && this.#queue.length === 0 && !this.#isClosed
+    const isSmall = bytes <= Math.min(DIRECT_BYTES_MAX, this.#pieceBytesMax)
+    const isDirect = isSmall && this.#queue.length === 0 && !this.#isClosed
     if (isDirect && areBuffers(parts)) return this.#socket.write(parts, written)
     for (const part of parts) this.#queue.push(part)
     if (written !== undefined) this.#queue.push(written)
@@ -119,15 +126,20 @@ export class ResponseWriter implements ScheduledSender {
     this.close()
   }
 
-  send(shareMs: number): number {
-    let spentMs = 0
-    while (spentMs < shareMs && this.#canSend()) {
+  /** Followers must keep up beside any number of consumers. */
+  get #workClass(): WorkClass {
+    return this.#isOfBroker() ? 'replication' : 'responses'
+  }
+
+  readonly #send = (): void => {
+    while (this.#canSend()) {
       const first = this.#queue[0] as MessagePart
-      spentMs += CALL_MS + (isFileRange(first) ? this.#sendRange(first, shareMs) : this.#sendBuffers(shareMs))
+      if (isFileRange(first)) this.#sendRange(first)
+      else if (!this.#sendHead()) this.#sendBuffers()
+      if (!this.#scheduler.hasTime(this.#workClass)) break
     }
     this.#isScheduled = false
     this.#proceed()
-    return spentMs
   }
 
   /** If the socket has buffered bytes, a write of this class must be in flight before it waits, because only that reports progress. */
@@ -139,7 +151,7 @@ export class ResponseWriter implements ScheduledSender {
   #proceed(): void {
     if (this.#canSend() && !this.#isScheduled) {
       this.#isScheduled = true
-      this.#sends.add(this, this.#isOfBroker() ? 'brokers' : 'clients')
+      this.#scheduler.add(this.#workClass, this.#send)
     }
     if (this.#isEnding && this.#queue.length === 0 && !this.#isClosed) this.#socket.end()
     if (this.#inFlight === 0) for (const written of this.#finished.splice(0)) written()
@@ -151,9 +163,8 @@ export class ResponseWriter implements ScheduledSender {
   }
 
   /** Writes the buffers at the head of the queue with one call. */
-  #sendBuffers(shareMs: number): number {
-    if (this.#sendHead()) return 0
-    const bytesMax = Math.floor(shareMs * this.#copiedBytesPerMs)
+  #sendBuffers(): void {
+    const bytesMax = this.#pieceBytesMax
     const pieces: Buffer[] = []
     let bytes = 0
     for (let part = this.#queue[0]; ArrayBuffer.isView(part) && bytes < bytesMax; part = this.#queue[0]) {
@@ -164,7 +175,6 @@ export class ResponseWriter implements ScheduledSender {
     }
     this.#inFlight++
     this.#socket.write(pieces, this.#settled)
-    return bytes / this.#copiedBytesPerMs
   }
 
   /** Returns whether the first buffer is the small head of a range, and the kernel has accepted some of it. */
@@ -177,10 +187,10 @@ export class ResponseWriter implements ScheduledSender {
     return taken > 0
   }
 
-  #sendRange(range: FileRange, shareMs: number): number {
+  #sendRange(range: FileRange): void {
     const files = this.#sends.files!
     const position = range.position + this.#sentOfFirst
-    const bytesMax = this.#isSocketFull ? SLICE_BYTES_MIN : this.#rangeBytesIn(shareMs)
+    const bytesMax = this.#isSocketFull ? SLICE_BYTES_MIN : this.#pieceBytesMax
     const span = { position, length: Math.min(range.length - this.#sentOfFirst, bytesMax) }
     const isCached = this.#isCached(range, position)
     const taken = isCached && !this.#isSocketFull ? files.send(this.#socket, range, span) : null
@@ -190,23 +200,18 @@ export class ResponseWriter implements ScheduledSender {
     this.#bypassedBytes += taken
     this.#sends.rangeBytes.sendfile.add(taken)
     this.#advance(range, taken)
-    return taken / BYTES_PER_MS.sendfile
   }
 
   #isCached(range: FileRange, position: number): boolean {
-    const { files, turnStartMs } = this.#sends
-    if (turnStartMs - range.cachedMs <= CACHED_MS_MAX) return true
+    const { files } = this.#sends
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs - range.cachedMs <= CACHED_MS_MAX) return true
     if (!files!.isStillCached(range.file, { position, length: range.length - this.#sentOfFirst })) return false
-    range.cachedMs = turnStartMs
+    range.cachedMs = nowMs
     return true
   }
 
-  #rangeBytesIn(shareMs: number): number {
-    if (this.#copiedBytesPerMs !== BYTES_PER_MS.encrypted) return Math.floor(shareMs * BYTES_PER_MS.sendfile)
-    return Math.min(Math.floor(shareMs * BYTES_PER_MS.encrypted), ENCRYPTED_PIECE_BYTES_MAX)
-  }
-
-  #sendCopy(range: FileRange, span: FileSpan): number {
+  #sendCopy(range: FileRange, span: FileSpan): void {
     const { slice, piece } = this.#takeSlice(span)
     // If the read fails or is short, the lender reads again, and explains the failure.
     if (readOrNull(range, piece, span.position) !== piece.length) {
@@ -216,10 +221,9 @@ export class ResponseWriter implements ScheduledSender {
     this.#sends.rangeBytes.copy.add(piece.length)
     this.#inFlight++
     this.#writeSlice(range, { slice, piece })
-    return piece.length / this.#copiedBytesPerMs
   }
 
-  #sendEvicted(range: FileRange, span: FileSpan): number {
+  #sendEvicted(range: FileRange, span: FileSpan): void {
     const { slice, piece } = this.#takeSlice(span)
     this.#isReading = true
     this.#inFlight++
@@ -241,7 +245,6 @@ export class ResponseWriter implements ScheduledSender {
         ended(error)
       },
     )
-    return piece.length / this.#copiedBytesPerMs
   }
 
   #takeSlice({ length }: FileSpan): Slice {

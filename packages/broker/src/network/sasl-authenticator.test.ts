@@ -17,9 +17,9 @@ import { BrokerFixture, brokerConfig } from '../testing/broker-fixture.ts'
 import { RawClient } from '../testing/raw-client.ts'
 import { ConnectionLimits } from './connection-limits.ts'
 import { BrokerListener, type ListenerOptions, STALLED_AUTH_MS_MAX } from './listener.ts'
+import { RangeSending } from './range-sending.ts'
 import { RequestMemory } from './request-memory.ts'
 import { AUTH_MS_MAX, SaslAuthenticator } from './sasl-authenticator.ts'
-import { SendScheduler } from './send-scheduler.ts'
 import { UnsentResponses } from './unsent-responses.ts'
 
 const PASSWORD = 'hush-hush'
@@ -198,7 +198,7 @@ test('the authentication timeout does not start until the broker is ready to ser
     frames: new RequestMemory(new ByteBudget('frames', 1000)),
     replyBytes: new ByteBudget('replies', 1000),
     unsent: new UnsentResponses(1000),
-    sends: new SendScheduler({ clock: time, timers: time, files: null }),
+    sends: new RangeSending({ files: null }),
     clock: time,
     timers: time,
     othersServe: () => false,

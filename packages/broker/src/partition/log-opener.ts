@@ -10,7 +10,6 @@
 import type { Random } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import type { WithProbes } from '@ottla/base/probes'
-import { nextTurn } from '@ottla/base/time'
 import type { PartitionImage, TopicImage, Uuid } from '@ottla/metadata'
 import { type DelayedRemovals, fileNamesIn, type LogOptions, lostSegmentIn, segmentOffsetsIn } from '@ottla/storage'
 import { durableEndOf, type Held, hasJournalGap, keyOf, prepareOpened, topicAndIndexOf } from './held-partitions.ts'
@@ -55,18 +54,7 @@ interface Opening {
 
 type PortsOfLogs = Pick<
   LogOptions,
-  | 'disk'
-  | 'clock'
-  | 'timers'
-  | 'syncs'
-  | 'tail'
-  | 'openSegments'
-  | 'logger'
-  | 'marks'
-  | 'decoder'
-  | 'producerBudget'
-  | 'writeTurns'
-  | 'jobs'
+  'disk' | 'clock' | 'timers' | 'syncs' | 'tail' | 'openSegments' | 'logger' | 'marks' | 'decoder' | 'producerBudget'
 >
 
 export interface LogOpenerOptions extends PortsOfLogs, WithProbes {
@@ -273,7 +261,7 @@ export class LogOpener implements AsyncDisposable {
   async #openAndContinue(replica: Replica, beforeMove?: ClosedReplica): Promise<void> {
     // Opening a small log never yields to the event loop. Without this wait, a topic with a thousand partitions would block the event loop
     // for a second.
-    await nextTurn(this.#options.timers)
+    await this.#options.timers.scheduler.next('replication')
     if (this.#isStarted && this.#options.probes?.buggify('broker.log-opens-slowly'))
       await this.#options.timers.sleep(SLOW_OPENING_MS)
     await this.#open(replica, beforeMove).catch((error) => this.#notOpened(replica, error))

@@ -2,7 +2,7 @@
  * Reads the keys, values and headers that are copied into dead letters. It reads the log sequentially and holds one batch at a time, so
  * each batch is read only once, even if it produces many dead letters.
  */
-import { nextTurn, type Timers } from '@ottla/base/time'
+import type { Timers } from '@ottla/base/time'
 import { batchLastOffset, type RecordHeader, RecordReader } from '@ottla/protocol/records'
 import { HEADERS_MAX } from '@ottla/storage'
 import type { Partition } from '../partition/partition.ts'
@@ -15,14 +15,14 @@ export interface RecordCopy {
 
 export class RecordCopier {
   readonly #partition: Partition
-  readonly #timers: Pick<Timers, 'endOfTurn'>
+  readonly #timers: Pick<Timers, 'scheduler'>
   #batch: Buffer | null = null
   /** The decompressed part of the batch. */
   #excerpt: RecordReader | null = null
   /** Why the rest of the batch cannot be decoded. Each attempt could decompress hundreds of megabytes, so there is only one. */
   #failure: unknown = null
 
-  constructor(partition: Partition, timers: Pick<Timers, 'endOfTurn'>) {
+  constructor(partition: Partition, timers: Pick<Timers, 'scheduler'>) {
     this.#partition = partition
     this.#timers = timers
   }
@@ -35,7 +35,7 @@ export class RecordCopier {
       this.#excerpt = null
       this.#failure = null
       // Yield to the event loop explicitly, because a read that is served from memory never yields.
-      await nextTurn(this.#timers)
+      await this.#timers.scheduler.next('background')
       this.#batch = await this.#partition.reads.batchAt(offset)
     }
     if (this.#batch === null) return null

@@ -7,7 +7,7 @@
  */
 import { type ByteBudget, deferred } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
-import { type Clock, nextTurn, type Timers } from '@ottla/base/time'
+import type { Clock, Timers } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
 import { forClients, type ReadLease, type ReadRequest, type WhenFull } from '@ottla/storage'
 import type { LogBatch } from './delivery-types.ts'
@@ -153,7 +153,7 @@ export class ShareFetchOperation {
       if (foundBytes < this.#request.minBytes && this.#remainingMs > 0 && !this.#isDue(found)) return this.#drop()
       const results = this.#acquire(found)
       if (results.length > 0) return results
-      if (foundBytes > 0) await this.#nextTurn()
+      if (foundBytes > 0) await this.#yield()
       return this.#drop()
     } finally {
       for (const { from } of started) from.endRead()
@@ -197,9 +197,9 @@ export class ShareFetchOperation {
    * Yields to the event loop after a read that contained no deliverable records (for example, all were aborted or not due). The next read
    * continues after those records.
    */
-  #nextTurn(): Promise<void> {
+  #yield(): Promise<void> {
     this.#isWoken = true
-    return nextTurn(this.#parts.timers)
+    return this.#parts.timers.scheduler.next('requests')
   }
 
   #acquire(found: readonly Found[]): ShareFetchResult[] {
@@ -266,7 +266,7 @@ export class ShareFetchOperation {
       const isWhole = reader === 'consumer' || lease.bytes === 0
       const aborted = isWhole ? [] : await partition.reads.abortedTransactions(lease, offset)
       // The log was compacted during the read, so the read must be retried.
-      if (aborted === null) await this.#nextTurn()
+      if (aborted === null) await this.#yield()
       const nowMs = this.#parts.clock.wallMs()
       const scan = from.dueScanner(nowMs, this.#request.recordsMax)
       return aborted && { ...started, lease, nowMs, batches: await logBatches(lease.parts, aborted, scan) }

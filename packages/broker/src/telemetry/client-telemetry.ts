@@ -5,7 +5,7 @@
  * Brokers share no state: a client that moves to another broker requests its subscription there, and receives the same subscription.
  */
 import { BoundedMap } from '@ottla/base'
-import { type Clock, SlicedJobs, type Timers } from '@ottla/base/time'
+import type { Clock, Timers } from '@ottla/base/time'
 import { CLIENT_METRICS_RESOURCE_KEYS, type ClientPattern, clientPattern, items } from '@ottla/config'
 import { configuredNames, dynamicConfig, type MetadataImage } from '@ottla/metadata'
 import type { ErrorName } from '@ottla/protocol'
@@ -79,7 +79,6 @@ export class ClientTelemetry {
   /** The number of pushes by outcome. */
   readonly pushes = { stored: 0, throttled: 0, refused: 0 }
   readonly #options: ClientTelemetryOptions
-  readonly #jobs: SlicedJobs
   /** The number of pushes that are being decoded. */
   #readingCount = 0
   /** The client instances, ordered from least to most recently active. */
@@ -94,7 +93,6 @@ export class ClientTelemetry {
 
   constructor(options: ClientTelemetryOptions) {
     this.#options = options
-    this.#jobs = new SlicedJobs(options)
   }
 
   /** The number of clients that have requested a subscription. */
@@ -170,7 +168,7 @@ export class ClientTelemetry {
     const pusher = { instanceId: attributes.client_instance_id, clientId: attributes.client_id, endMs: instance.endMs }
     try {
       const reader = await this.#options.openReader()
-      await this.#jobs.finish(this.pushed.push(pusher, reader.read(metrics)))
+      await this.#options.timers.scheduler.finish('background', this.pushed.push(pusher, reader.read(metrics)))
       if (instance.isTerminating || closed.aborted)
         this.pushed.end(pusher.instanceId, this.#options.clock.monotonicMs())
       this.pushes.stored++

@@ -4,7 +4,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryStore } from '../store/memory/memory-store.ts'
 import type { WatchEvent } from '../store/metadata-store.ts'
 import type { MetadataImage } from './metadata-image.ts'
-import { MetadataWatcher, PUBLISH_MS_MAX, WatcherClosed } from './metadata-watcher.ts'
+import { MetadataWatcher, WatcherClosed } from './metadata-watcher.ts'
 
 const put = (key: string, value: string) => ({ ifRevision: [], puts: [{ key, value }], deletes: [] })
 const cluster = (id: string) => put('cluster', JSON.stringify({ v: 1, clusterId: id }))
@@ -27,22 +27,18 @@ for (const keeper of [null, { replace: async () => {}, append: async () => {} }]
   test(`a backlog of revisions is published over several turns, ${keeper ? 'with' : 'without'} a keeper`, async () => {
     await using store = new MemoryStore()
     const time = new FakeTime()
-    const onImage = () => time.stall(PUBLISH_MS_MAX / 2)
+    const onImage = () => time.stall(10)
     await using watcher = await MetadataWatcher.open({
       store,
       keeper,
-      time: { clock: time, timers: time },
+      scheduler: time.scheduler,
       onImage,
       onFailure: fail,
     })
     for (const id of 'abcde') await store.commit(cluster(id))
-    const revisions: number[] = []
-    for (let turn = 0; turn < 3; turn++) {
-      await new Promise(setImmediate)
-      revisions.push(watcher.image.revision)
-      time.turn()
-    }
-    assert.deepEqual(revisions, [2, 4, 5])
+    await new Promise(setImmediate)
+    assert.ok(watcher.image.revision <= 2)
+    assert.deepEqual([await time.longestTurnMs(), watcher.image.revision], [10, 5])
   })
 }
 

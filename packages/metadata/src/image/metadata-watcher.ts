@@ -3,7 +3,7 @@
  * everything if the store's history has been compacted past the last image.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
-import { type Clock, nextTurn, type Timers } from '@ottla/base/time'
+import type { Scheduler } from '@ottla/base/time'
 import type { Uuid } from '@ottla/protocol'
 import {
   type Change,
@@ -26,7 +26,7 @@ export interface MetadataWatcherOptions {
   readonly store: MetadataStore
   readonly keeper?: MetadataKeeper | null
   /** Lets the watcher yield to the event loop between revisions. Without it, all revisions that have arrived are published in one turn. */
-  readonly time?: { readonly clock: Clock; readonly timers: Timers }
+  readonly scheduler?: Scheduler
   /** Called with the first image by `open`, then with each later image. It is synchronous, so that no component sees a partial change. */
   readonly onImage: (image: MetadataImage) => void
   /** Called when the watcher cannot continue: a document has a newer schema version, the store is broken, or `onImage` threw. */
@@ -57,9 +57,6 @@ export const IMAGE_WAITERS_MAX = 10_000
 /** The maximum number of revisions that are read ahead while the keeper is busy. They are then passed to the keeper together. */
 const BATCH_REVISIONS_MAX = 1000
 
-/** The watcher yields to the event loop whenever it has spent this long on building and publishing images. */
-export const PUBLISH_MS_MAX = 10
-
 export class MetadataWatcher implements AsyncDisposable {
   readonly #options: MetadataWatcherOptions
   readonly #stop = new AbortController()
@@ -67,7 +64,6 @@ export class MetadataWatcher implements AsyncDisposable {
   #waiters: Waiter[] = []
   readonly #seenSessions = new Map<number, Uuid>()
   #running: Promise<void> = Promise.resolve()
-  #spentMs = 0
 
   private constructor(options: MetadataWatcherOptions, image: MetadataImage) {
     this.#options = options
@@ -159,8 +155,7 @@ export class MetadataWatcher implements AsyncDisposable {
     const { store } = this.#options
     for await (const event of store.watch(this.#image.revision, { signal: this.#stop.signal })) {
       if (event.type === 'compacted') return 'compacted'
-      this.#apply(event.revision, event.changes)
-      if (this.#spentMs >= PUBLISH_MS_MAX) await this.#yield()
+      await this.#apply(event.revision, event.changes)
     }
     return 'ended'
   }
@@ -177,24 +172,17 @@ export class MetadataWatcher implements AsyncDisposable {
         )
       for (const { revision, changes } of revisions) {
         if (this.isClosed) return 'ended'
-        this.#apply(revision, changes)
-        if (this.#spentMs >= PUBLISH_MS_MAX) await this.#yield()
+        await this.#apply(revision, changes)
       }
       if (revisions.length < batch.length) return 'compacted'
     }
     return 'ended'
   }
 
-  #apply(revision: number, changes: readonly Change[]): void {
-    const clock = this.#options.time?.clock
-    const startMs = clock?.monotonicMs() ?? 0
+  /** Returns a promise if the watcher must yield before the next revision. */
+  #apply(revision: number, changes: readonly Change[]): Promise<void> | undefined {
     this.#publish(applyRevision(this.#image, revision, changes))
-    this.#spentMs += (clock?.monotonicMs() ?? 0) - startMs
-  }
-
-  #yield(): Promise<void> {
-    this.#spentMs = 0
-    return nextTurn(this.#options.time!.timers)
+    return this.#options.scheduler?.pace('replication')
   }
 
   /** Publishes the image even if its revision is unchanged, because a full read may contain changes that an interrupted watch missed. */

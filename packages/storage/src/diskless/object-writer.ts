@@ -8,7 +8,7 @@
  */
 import { Counter, type Deferred, deferred, freeBuffer } from '@ottla/base'
 import type { ObjectSource } from '@ottla/base/objects'
-import { SlicedJobs, type Timer } from '@ottla/base/time'
+import type { Timer } from '@ottla/base/time'
 import type { Uuid } from '@ottla/protocol'
 import { HedgedRequests, type HedgedRequestsOptions } from '../remote/hedged-requests.ts'
 import { CHUNK_BYTES } from '../remote/object-chunks.ts'
@@ -65,7 +65,6 @@ export class ObjectWriter implements AsyncDisposable {
   readonly traffic = { objects: new Counter(), failedObjects: new Counter(), bytes: new Counter() }
   readonly #options: ObjectWriterOptions
   /** Completions are time-sliced, because a large object has thousands of batches, and each batch has a completion callback to run. */
-  readonly #jobs: SlicedJobs
   readonly #uploading: HedgedRequests
   readonly #queues = new Map<string, Queue>()
   #collection: Collection = new Map()
@@ -86,7 +85,6 @@ export class ObjectWriter implements AsyncDisposable {
   constructor(options: ObjectWriterOptions) {
     this.#options = options
     this.id = options.writer
-    this.#jobs = new SlicedJobs(options)
     this.#uploading = new HedgedRequests(options)
   }
 
@@ -184,7 +182,7 @@ export class ObjectWriter implements AsyncDisposable {
     }
     this.#uploads--
     this.#uploadIfDue()
-    await this.#jobs.finish(this.#completeBatches(collection))
+    await this.#options.timers.scheduler.finish('requests', this.#completeBatches(collection))
     this.#open.delete(number)
     this.#endIfDone()
   }

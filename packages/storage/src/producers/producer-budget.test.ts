@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
-import { SlicedJobs } from '@ottla/base/time'
 import type { Log } from '../log.ts'
 import { LogFixture, testBatch } from '../testing/log-fixture.ts'
 import { EARLY_EXPIRY_MS, ProducerBudget } from './producer-budget.ts'
@@ -134,27 +133,31 @@ test('states leave the budget with their log, and are bounded again when they ar
   assert.equal(budget.count, 10, 'the truncation has replayed, and so used, the states that remain')
 })
 
-test('a sweep over many logs is spread over event loop iterations', () => {
-  const turns: (() => void)[] = []
+test('a sweep over many logs is spread over event loop iterations', async (t) => {
   const { time } = new LogFixture()
   const budget = new ProducerBudget({
     clock: time,
-    timers: { endOfTurn: (act) => void turns.push(act) },
+    timers: time,
     logger: new MemoryLogger(),
     limits: () => ({ brokerMax: 1, logMax: 1 }),
   })
   const batch = testBatch({ producerId: 1, producerEpoch: 0, baseSequence: 0 })
-  for (let index = 0; index < 10_000; index++) {
+  for (let index = 0; index < 100; index++) {
     const states = new ProducerStates(Number.POSITIVE_INFINITY)
+    for (const name of ['visitIdleTimes', 'removeIdle'] as const) {
+      const visit = states[name].bind(states) as (...args: unknown[]) => number
+      t.mock.method(states, name, (...args: unknown[]) => {
+        time.stall(1)
+        return visit(...args)
+      })
+    }
     budget.join(states)
     states.applied(batch, 0, time.wallMs() - EARLY_EXPIRY_MS)
   }
-  let turnCount = 0
-  for (; turns.length > 0; turnCount++) turns.shift()!()
-  assert.deepEqual([budget.count, turnCount], [0, 11])
+  assert.deepEqual([await time.longestTurnMs(), budget.count], [1, 0])
 })
 
-test('a large snapshot is loaded in slices when its log is opened, with or without a summary', async () => {
+test('a large snapshot is loaded in slices when its log is opened, with or without a summary', async (t) => {
   for (const hasSummary of [true, false]) {
     const fixture = new LogFixture()
     const { time } = fixture
@@ -163,11 +166,13 @@ test('a large snapshot is loaded in slices when its log is opened, with or witho
       fixture.append(log, { producerId, producerEpoch: 0, baseSequence: 0, transactional: producerId === 700 })
     }
     await fixture.finished(log[Symbol.asyncDispose]())
-    let turns = 0
     // Each slice seems to use up the time of its turn.
-    const clock = { wallMs: () => 0, monotonicMs: () => 1000 * turns++ }
+    t.mock.method(time.scheduler, 'hasTime', () => false)
     const how = hasSummary ? { remembered: log.summary } : { cleanShutdown: true, recoveryPoint: 1200 }
-    const reopened = await fixture.finished(fixture.open({ ...how, jobs: new SlicedJobs({ clock, timers: time }) }))
-    assert.deepEqual([turns / 2, reopened.firstOpenOffset, idsOf(reopened).length], [4, 700, 1200])
+    const reopened = await fixture.finished(fixture.open(how))
+    assert.deepEqual(
+      [time.scheduler.stats[0]!.steps > 2, reopened.firstOpenOffset, idsOf(reopened).length],
+      [true, 700, 1200],
+    )
   }
 })

@@ -21,10 +21,6 @@ export const EARLY_EXPIRY_MS = 600_000
 
 /** The next sweep starts when the states have grown by this factor, so that the cost for each added state is constant. */
 const GROWTH_FACTOR = 1.5
-/** A sweep visits about this many states per event loop iteration. */
-const STATES_PER_TURN_MAX = 100_000
-/** Visiting a log costs as much as visiting this many states. */
-const STATES_PER_LOG = 50
 
 /**
  * Idle times are counted in classes, because sorting millions of them would block the event loop. Each class is this much wider than the
@@ -42,7 +38,7 @@ export interface IdleProducerLimits {
 
 export interface ProducerBudgetOptions {
   readonly clock: Clock
-  readonly timers: Pick<Timers, 'endOfTurn'>
+  readonly timers: Pick<Timers, 'scheduler'>
   readonly logger: Pick<Logger, 'warn'>
   /** Read at each check. */
   readonly limits: () => IdleProducerLimits
@@ -56,7 +52,7 @@ export class ProducerBudget implements ProducerObserver {
   /** An upper bound on the number of states. A sweep corrects it. */
   #countBound = 0
   #sweepsAt = 0
-  #sweep: Iterator<number> | null = null
+  #isSweeping = false
 
   constructor(options: ProducerBudgetOptions) {
     this.#options = options
@@ -90,51 +86,41 @@ export class ProducerBudget implements ProducerObserver {
 
   /** Starts a sweep if the budget may be exceeded. */
   check(): void {
-    if (this.#sweep !== null) return
+    if (this.#isSweeping) return
     const limits = this.#options.limits()
     const lowestMax = Math.min(limits.brokerMax, limits.logMax)
     this.#sweepsAt = lowestMax * GROWTH_FACTOR
     if (this.#countBound <= lowestMax) return
-    this.#sweep = this.#sweepAll(limits)
-    this.#options.timers.endOfTurn(this.#continueSweep)
-  }
-
-  readonly #continueSweep = (): void => {
-    for (let visited = 0; visited < STATES_PER_TURN_MAX; ) {
-      const step = this.#sweep!.next()
-      if (step.done) return this.#endSweep()
-      visited += STATES_PER_LOG + step.value
-    }
-    this.#options.timers.endOfTurn(this.#continueSweep)
+    this.#isSweeping = true
+    this.#options.timers.scheduler.run('background', { slices: this.#sweepAll(limits), done: () => this.#endSweep() })
   }
 
   #endSweep(): void {
-    this.#sweep = null
+    this.#isSweeping = false
     this.#countBound = this.count
     this.#sweepsAt = Math.max(this.#sweepsAt, this.#countBound * GROWTH_FACTOR)
   }
 
-  /** Yields the number of states that each step has visited. Logs that join meanwhile are visited too. */
-  *#sweepAll({ brokerMax, logMax }: IdleProducerLimits): Generator<number> {
+  /** Yields after each log. Logs that join meanwhile are visited too. */
+  *#sweepAll({ brokerMax, logMax }: IdleProducerLimits): Generator<void> {
     for (const states of this.#logs) {
       if (states.count > logMax) yield* this.#sweepLogs([states], { idleMax: logMax, scope: 'A partition' })
     }
     if (this.count > brokerMax) yield* this.#sweepLogs(this.#logs, { idleMax: brokerMax, scope: 'This broker' })
   }
 
-  *#sweepLogs(logs: Iterable<ProducerStates>, limit: ReachedLimit): Generator<number> {
+  *#sweepLogs(logs: Iterable<ProducerStates>, limit: ReachedLimit): Generator<void> {
     const { clock } = this.#options
     const began = deletionTime(clock)
     const idleMs = yield* idleMsToExpire(logs, began, limit.idleMax)
     if (idleMs === Number.POSITIVE_INFINITY) return
     for (const states of logs) {
-      const { count } = states
       // The clock is read again, because a state that was used meanwhile would seem to be from the future, and be dated back.
       const time = deletionTime(clock)
       const removed = states.removeIdle(time, idleMs + Math.max(0, time.nowMs - began.nowMs))
       if (removed > 0 && this.earlyExpirations.value === 0) this.#logFirstExpiry(limit, idleMs)
       this.earlyExpirations.add(removed)
-      yield count
+      yield
     }
   }
 
@@ -153,11 +139,7 @@ interface ReachedLimit {
 }
 
 /** Returns the idle time from which states must expire, so that at most `idleMax` idle ones remain. Infinity if none must. */
-function* idleMsToExpire(
-  logs: Iterable<ProducerStates>,
-  time: DeletionTime,
-  idleMax: number,
-): Generator<number, number> {
+function* idleMsToExpire(logs: Iterable<ProducerStates>, time: DeletionTime, idleMax: number): Generator<void, number> {
   const counts = new Uint32Array(CLASSES)
   const add = (idleMs: number): void => {
     if (idleMs < EARLY_EXPIRY_MS) return
@@ -165,7 +147,7 @@ function* idleMsToExpire(
   }
   for (const states of logs) {
     states.visitIdleTimes(time, add)
-    yield states.count
+    yield
   }
   for (let index = 0, count = 0; index < CLASSES; index++) {
     count += counts[index]!

@@ -10,7 +10,7 @@
  * append, because its offset may be reassigned to different records.
  */
 import type { Disk, DiskFile } from '@ottla/base/disk'
-import type { SlicedJobs } from '@ottla/base/time'
+import type { Scheduler } from '@ottla/base/time'
 import { fileName, offsetInName, SNAPSHOT_SUFFIX } from '../files/file-names.ts'
 import { type ProducerStates, SNAPSHOT_SLICE_BYTES } from './producer-state.ts'
 
@@ -26,20 +26,20 @@ interface ProducerSnapshotsOptions {
   /** The files in the directory. If omitted, the directory is read on first use. */
   readonly names?: readonly string[]
   /** Spreads the loading of a large snapshot over several event loop iterations. Default: it is loaded at once. */
-  readonly jobs?: SlicedJobs | undefined
+  readonly scheduler?: Scheduler | undefined
 }
 
 export class ProducerSnapshots {
   readonly #disk: Disk
   readonly #directory: string
-  readonly #jobs: SlicedJobs | undefined
+  readonly #scheduler: Scheduler | undefined
   /** The offsets of the snapshot files, in ascending order. Null until first use. */
   #listed: number[] | null
 
-  constructor(disk: Disk, directory: string, { names, jobs }: ProducerSnapshotsOptions = {}) {
+  constructor(disk: Disk, directory: string, { names, scheduler }: ProducerSnapshotsOptions = {}) {
     this.#disk = disk
     this.#directory = directory
-    this.#jobs = jobs
+    this.#scheduler = scheduler
     this.#listed = names === undefined ? null : offsetsIn(names)
   }
 
@@ -80,8 +80,8 @@ export class ProducerSnapshots {
   /** Loads the snapshot at exactly this offset, and returns whether it is valid. Rejects with DiskError. */
   async loadAt(producers: ProducerStates, offset: number): Promise<boolean> {
     const bytes = this.read(offset)
-    if (this.#jobs === undefined || bytes.length <= SNAPSHOT_SLICE_BYTES) return producers.loadSnapshot(bytes)
-    return await this.#jobs.finish(producers.loadSlices(bytes))
+    if (this.#scheduler === undefined || bytes.length <= SNAPSHOT_SLICE_BYTES) return producers.loadSnapshot(bytes)
+    return await this.#scheduler.finish('replication', producers.loadSlices(bytes))
   }
 
   /** Returns the bytes of the snapshot at this offset, or none if it is missing. Throws DiskError. */

@@ -325,7 +325,7 @@ export class ProducerStates {
     for (let slice = slices.next(); ; slice = slices.next()) if (slice.done) return slice.value
   }
 
-  /** Like `loadSnapshot`, as a job for `SlicedJobs`. The state must not be used before the job has ended. */
+  /** Like `loadSnapshot`, as a job for the scheduler. The state must not be used before the job has ended. */
   *loadSlices(bytes: Buffer): Generator<void, boolean> {
     if (!isSnapshot(bytes)) return false
     this.clear()

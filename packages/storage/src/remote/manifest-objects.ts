@@ -2,7 +2,7 @@
 
 import { type Random, randomUuid } from '@ottla/base'
 import { bytesSource, hasFailed } from '@ottla/base/objects'
-import { nextTurn, type Timers } from '@ottla/base/time'
+import type { Timers } from '@ottla/base/time'
 import {
   formatManifest,
   formatPage,
@@ -41,7 +41,7 @@ export interface ManifestObjectsOptions {
 
 export class ManifestObjects {
   readonly #options: ManifestObjectsOptions
-  readonly #turn = (): Promise<void> => nextTurn(this.#options.timers)
+  readonly #turn = (): Promise<void> => this.#options.timers.scheduler.next('background')
   /**
    * The pages that the last write has added, until a write succeeds. A retry uploads the same pages under the same names, so that failed
    * writes do not fill the object store.

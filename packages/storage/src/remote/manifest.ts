@@ -54,8 +54,8 @@ export const MANIFEST_NAME = 'manifest.ndjson'
 const PLAIN_VERSION = 1
 const VERSION = 2
 const PAGE_VERSION = 1
-/** The number of lines processed per event loop turn. Processing them takes about a millisecond. */
-const LINES_PER_TURN_MAX = 500
+/** The number of lines in one step of the scheduler. Processing them takes about a millisecond. */
+const SLICE_LINES = 500
 
 export class ManifestError extends Error {
   override readonly name = 'ManifestError'
@@ -121,9 +121,9 @@ async function formatLines(
   turn: Turn,
 ): Promise<Buffer> {
   const slices = [Buffer.from(pages.map(lineOf).join(''))]
-  for (let from = 0; from < segments.length; from += LINES_PER_TURN_MAX) {
+  for (let from = 0; from < segments.length; from += SLICE_LINES) {
     if (from > 0) await turn()
-    const slice = segments.slice(from, from + LINES_PER_TURN_MAX).map((segment, index) => {
+    const slice = segments.slice(from, from + SLICE_LINES).map((segment, index) => {
       const { baseOffset, startOffset, endOffset } = segment
       const isAfterPrevious = (segments[from + index - 1]?.endOffset ?? 0) <= startOffset
       const isValid = isAfterPrevious && baseOffset <= startOffset && startOffset < endOffset
@@ -217,7 +217,7 @@ async function parseSegments(
     const isNext = segment !== null && segment.startOffset >= (segments.at(-1)?.endOffset ?? afterOffset)
     if (!isNext) throw new ManifestError(`Cannot read "${lines.key}": segment ${segments.length} is not valid`)
     segments.push(segment)
-    if (segments.length % LINES_PER_TURN_MAX === 0) await turn()
+    if (segments.length % SLICE_LINES === 0) await turn()
   }
   if (segments.length === count) return segments
   throw new ManifestError(`Cannot read "${lines.key}": it has ${segments.length} of ${count} segments`)

@@ -2,12 +2,14 @@
  * A simulated process's view of timers and clocks. No callback runs after the process has ended. While the process is stopped (SIGSTOP),
  * callbacks are deferred, and all overdue callbacks run when it resumes. The wall clock is the machine's, which may be wrong and may jump.
  */
-import { type Clock, sleepWith, type Timer, type Timers } from '@ottla/base/time'
+import type { WithProbes } from '@ottla/base/probes'
+import { type Clock, Scheduler, sleepWith, type Timer, type Timers } from '@ottla/base/time'
 
 type State = 'running' | 'stopped' | 'over'
 
 export class ProcessTimers implements Timers, Clock {
   readonly mayBeWrong: boolean
+  readonly scheduler: Scheduler
   readonly #time: Timers & Clock
   readonly #wallOffsetMs: () => number
   #state: State = 'running'
@@ -19,12 +21,21 @@ export class ProcessTimers implements Timers, Clock {
   /** `turnMs` is the simulated duration of an event loop iteration. Default: 0. */
   constructor(
     time: Timers & Clock,
-    options: { wallOffsetMs?: () => number; turnMs?: number; mayBeWrong?: boolean } = {},
+    options: { wallOffsetMs?: () => number; turnMs?: number; mayBeWrong?: boolean } & WithProbes = {},
   ) {
     this.mayBeWrong = options.mayBeWrong ?? false
     this.#time = time
     this.#turnMs = options.turnMs ?? 0
     this.#wallOffsetMs = options.wallOffsetMs ?? (() => 0)
+    // Simulated work takes no time, so no budget would ever be spent. The scheduler's own clock therefore advances with each reading.
+    const { probes } = options
+    const stepMs = probes?.knob('limit.step-ms') ?? 0
+    let readings = 0
+    this.scheduler = new Scheduler({
+      clock: { monotonicMs: () => stepMs * readings++ },
+      timers: this,
+      onBacklog: (name) => probes?.reach(`scheduler.${name}-backlog`),
+    })
   }
 
   end(): void {

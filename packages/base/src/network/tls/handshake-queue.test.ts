@@ -5,12 +5,13 @@ import { test } from 'node:test'
 import { deferred } from '../../deferred.ts'
 import { systemClock } from '../../time/clock.ts'
 import { systemTimers } from '../../time/node-timers.ts'
-import { ClientHello, HANDSHAKES_TURN_MS_MAX, HandshakeQueue } from './handshake-queue.ts'
+import { BUDGET_MS } from '../../time/scheduler.ts'
+import { ClientHello, HandshakeQueue } from './handshake-queue.ts'
 
 const CLIENTS = 30
 
 test('limits the time for handshakes in each turn of a connection burst, and is not blocked by idle clients', async (t) => {
-  let nowMs = 0
+  let nowMs = Math.ceil(systemClock.monotonicMs())
   t.mock.method(systemClock, 'monotonicMs', () => nowMs)
   const queue = new HandshakeQueue({ idleTimeoutMs: 60_000 })
   const [all, gone] = [deferred<void>(), deferred<void>()]
@@ -25,7 +26,7 @@ test('limits the time for handshakes in each turn of a connection burst, and is 
     if (inTurn++ === 0) systemTimers.endOfTurn(endTurn)
     started++
     // As in Node, the work is done in the next tick.
-    process.nextTick(() => (nowMs += HANDSHAKES_TURN_MS_MAX / 10))
+    process.nextTick(() => (nowMs += BUDGET_MS / 10))
   }
   const accepted: Socket[] = []
   await using server = createServer({ pauseOnConnect: true }, (socket) => {

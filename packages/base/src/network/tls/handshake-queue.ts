@@ -1,14 +1,13 @@
 /**
- * Starts the TLS handshakes of accepted connections, for a limited time in each event loop turn. The server side of a handshake takes up to
+ * Starts the TLS handshakes of accepted connections when the scheduler has time for them. The server side of a handshake takes up to
  * a few milliseconds, depending on the key, and all clients of a broker may reconnect at the same moment.
  *
  * A connection is queued only when its ClientHello is complete. Otherwise many clients could open connections first, and then all complete
  * their ClientHello at once.
  */
 import type { Socket } from 'node:net'
-import { realTime, systemClock } from '../../time/clock.ts'
+import { realTime } from '../../time/clock.ts'
 import { systemTimers } from '../../time/node-timers.ts'
-import { nextTurn } from '../../time/timers.ts'
 
 /** The size limit for a ClientHello. The largest ones contain a session ticket with the client's certificates. */
 const HELLO_BYTES_MAX = 32_768
@@ -16,9 +15,6 @@ const HELLO_BYTES_MAX = 32_768
 const RECORD_HEADER_BYTES = 5
 const MESSAGE_HEADER_BYTES = 4
 const HANDSHAKE = 22
-
-/** No handshake starts after this time in a turn. Requests still get half as much. A client that times out while it waits starts over. */
-export const HANDSHAKES_TURN_MS_MAX = 20
 
 export interface AwaitedHandshake {
   readonly begin: () => void
@@ -28,9 +24,6 @@ export interface AwaitedHandshake {
 
 export class HandshakeQueue {
   readonly #idleTimeoutMs: number
-  /** Each entry starts one handshake. The connection limits bound their number. */
-  readonly #waiting: (() => void)[] = []
-  #isRunning = false
 
   constructor(options: { readonly idleTimeoutMs: number }) {
     this.#idleTimeoutMs = options.idleTimeoutMs
@@ -52,29 +45,14 @@ export class HandshakeQueue {
     socket.once('close', left)
     readHello(socket, (hello) => {
       realTime.clearTimeout(helloTimeout)
-      this.#waiting.push(() => {
+      systemTimers.scheduler.add('connections', () => {
         // The socket may have closed while it was queued.
         if (socket.destroyed || socket.readableEnded) return void socket.destroy()
         socket.off('close', left)
         socket.unshift(hello)
         begin()
       })
-      if (!this.#isRunning) void this.#run()
     })
-  }
-
-  async #run(): Promise<void> {
-    this.#isRunning = true
-    while (this.#waiting.length > 0) {
-      await nextTurn(systemTimers)
-      const untilMs = systemClock.monotonicMs() + HANDSHAKES_TURN_MS_MAX
-      do {
-        this.#waiting.shift()!()
-        // Node passes the ClientHello to OpenSSL in the next tick, so the time is known only after that.
-        await new Promise((resolve) => realTime.nextTick(resolve))
-      } while (this.#waiting.length > 0 && systemClock.monotonicMs() < untilMs)
-    }
-    this.#isRunning = false
   }
 }
 

@@ -1,14 +1,13 @@
 /** Hashes the content of uploads, so that the service rejects bytes that were changed on the way. */
 import { createHash, getFips, type Hash } from 'node:crypto'
 import { systemTimers } from '../../time/node-timers.ts'
-import { nextTurn } from '../../time/timers.ts'
 
 const SLICE_BYTES = 1_048_576
 
 /** Hashes in slices, because several parts in a row would block the event loop for tens of milliseconds. */
 export async function updateInSlices(hash: Hash, content: Uint8Array): Promise<Hash> {
   for (let at = 0; at < content.length; at += SLICE_BYTES) {
-    if (at > 0) await nextTurn(systemTimers)
+    if (at > 0) await systemTimers.scheduler.next('background')
     hash.update(content.subarray(at, at + SLICE_BYTES))
   }
   return hash

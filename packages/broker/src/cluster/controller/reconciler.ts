@@ -4,7 +4,6 @@
  * when, and commits it.
  */
 import { aborted } from '@ottla/base'
-import { nextTurn } from '@ottla/base/time'
 import { type MetadataImage, type MetadataWatcher, STORE_RETRY_BACKOFF_MS } from '@ottla/metadata'
 import { ElectionScheduler, type ElectionSchedulerOptions } from './election-scheduler.ts'
 import { dueElections } from './leader-election-plans.ts'
@@ -27,8 +26,6 @@ export interface ReconcilerOptions extends ElectionSchedulerOptions {
 
 /** The maximum number of commits with an unknown outcome in one reconciliation round. The round then yields to other operations. */
 const UNKNOWN_MAX = 2
-/** Planning yields to the event loop after this time. The image is immutable, and the commits are conditional on its revisions. */
-const PLANNING_MS_MAX = 10
 
 export class Reconciler {
   readonly #options: ReconcilerOptions
@@ -77,21 +74,15 @@ export class Reconciler {
    * the store is unavailable or rejects writes, as etcd does when it is full.
    */
   async reconcile(): Promise<boolean> {
-    const { writer, watcher, epoch, transfers, clock, timers } = this.#options
+    const { writer, watcher, epoch, transfers, timers } = this.#options
     let isPrepared = false
     for (let unknown = 0; unknown < UNKNOWN_MAX; ) {
       if (this.isOver) return true
       if (writer.isStale && !(await writer.catchUpInTime())) return false
       if (this.isOver) return true
       const { image } = watcher
-      const planning = planLiveness(image, this.#liveness)
-      let slice = planning.next()
-      for (let sinceMs = clock.monotonicMs(); !slice.done; slice = planning.next()) {
-        if (clock.monotonicMs() - sinceMs < PLANNING_MS_MAX) continue
-        await nextTurn(timers)
-        sinceMs = clock.monotonicMs()
-      }
-      const sets = slice.value
+      // Planning may take several turns. The image is immutable, and the commits are conditional on its revisions.
+      const sets = await timers.scheduler.finish('replication', planLiveness(image, this.#liveness))
       if (sets.length === 0) {
         this.#reconciled = image
         return true

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import type { ProtocolError } from '@ottla/protocol'
 import type { LeaderRole } from '../../partition/leader/leader-role.ts'
-import { CommittedResponses, RESPONSES_PER_TURN_MAX } from './committed-responses.ts'
+import { CommittedResponses } from './committed-responses.ts'
 import { PARKED_STEPS_MAX } from './parked-responses.ts'
 import { respond } from './state-machine.ts'
 
@@ -21,23 +21,22 @@ function fixture({ hasLease, isLeader = true }: { hasLease: boolean; isLeader?: 
   const outcomes: string[] = []
   const responses = (...names: string[]) =>
     names.map((name) => {
-      const resolve = (reply: string) => void outcomes.push(`${name} ${reply}`)
+      const resolve = (reply: string): void => {
+        outcomes.push(`${name} ${reply}`)
+        time.stall(1)
+      }
       const reject = ({ error }: ProtocolError) => void outcomes.push(`${name} ${error}`)
       return respond({ resolve, reject }, 'given')
     })
   return { time, sinceMs, confirmations, committed, outcomes, responses }
 }
 
-test('spreads a step’s responses over several event loop turns, even if the state machine is unloaded in between', () => {
+test('spreads a step’s responses over several event loop turns, even if the state machine is unloaded in between', async () => {
   const { time, committed, outcomes, responses } = fixture({ hasLease: true })
-  const names = Array.from({ length: 2 * RESPONSES_PER_TURN_MAX + 1 }, (_, member) => `m${member}`)
+  const names = Array.from({ length: 100 }, (_, member) => `m${member}`)
   committed.send(responses(...names))
-  assert.equal(outcomes.length, RESPONSES_PER_TURN_MAX)
   committed.rejectAll()
-  for (const count of [2 * RESPONSES_PER_TURN_MAX, names.length]) {
-    time.turn()
-    assert.equal(outcomes.length, count)
-  }
+  assert.ok(outcomes.length <= 10 && (await time.longestTurnMs()) <= 10)
   assert.deepEqual(
     outcomes,
     names.map((name) => `${name} given`),
@@ -45,7 +44,7 @@ test('spreads a step’s responses over several event loop turns, even if the st
   assert.equal(time.pendingTurn, false)
 })
 
-test('without a broker session, sends a response only if leadership is confirmed', () => {
+test('without a broker session, sends a response only if leadership is confirmed', async () => {
   const { time, confirmations, committed, outcomes, responses } = fixture({ hasLease: false })
   for (const name of ['a', 'b', 'c']) committed.send(responses(name))
   time.turn()
@@ -55,18 +54,16 @@ test('without a broker session, sends a response only if leadership is confirmed
   confirmations[1]!(false)
   committed.rejectAll()
   confirmations[2]!(true)
-  time.turn()
+  await time.settle()
   assert.deepEqual(outcomes, ['a given', 'b NOT_COORDINATOR', 'c NOT_COORDINATOR'])
 })
 
-test('spreads the responses released by one leadership confirmation over several event loop turns', () => {
+test('spreads the responses released by one leadership confirmation over several event loop turns', async () => {
   const { time, confirmations, committed, outcomes, responses } = fixture({ hasLease: false })
-  for (let step = 0; step <= RESPONSES_PER_TURN_MAX; step++) committed.send(responses(`a${step}`))
+  for (let step = 0; step < 100; step++) committed.send(responses(`a${step}`))
   for (const done of confirmations) done(true)
-  time.turn()
-  assert.equal(outcomes.length, RESPONSES_PER_TURN_MAX)
-  time.turn()
-  assert.equal(outcomes.length, RESPONSES_PER_TURN_MAX + 1)
+  assert.ok(outcomes.length <= 10 && (await time.longestTurnMs()) <= 10)
+  assert.equal(outcomes.length, 100)
 })
 
 for (const [rule, role, hasLease, expected] of [

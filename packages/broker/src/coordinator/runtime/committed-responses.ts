@@ -5,13 +5,10 @@
  * confirmation, the request fails, and the client rediscovers the coordinator.
  */
 import type { SharedLimit } from '@ottla/base'
-import { type Clock, PerTurnQueue, type Timers } from '@ottla/base/time'
+import type { Clock, Timers } from '@ottla/base/time'
 import type { Partition } from '../../partition/partition.ts'
 import { areTooManyParked, rejectResponses } from './parked-responses.ts'
 import type { PendingResponse } from './state-machine.ts'
-
-/** The maximum number of responses sent per event loop turn for one step or one leadership confirmation. */
-export const RESPONSES_PER_TURN_MAX = 200
 
 export interface CommittedResponsesOptions {
   readonly partition: Pick<Partition, 'leaderRole'>
@@ -22,14 +19,11 @@ export interface CommittedResponsesOptions {
 
 export class CommittedResponses {
   readonly #options: CommittedResponsesOptions
-  /** Responses deferred to a later event loop turn. They are sent even if the state machine is unloaded. */
-  readonly #later: PerTurnQueue
   /** The responses of each step that is waiting for a leadership confirmation. */
   readonly #unconfirmed = new Set<readonly PendingResponse[]>()
 
   constructor(options: CommittedResponsesOptions) {
     this.#options = options
-    this.#later = new PerTurnQueue({ perTurnMax: RESPONSES_PER_TURN_MAX, timers: options.timers })
   }
 
   /** `decidedMs` is the monotonic time at which the responses were computed. */
@@ -43,7 +37,7 @@ export class CommittedResponses {
     leaderRole.confirmLeadership(decidedMs, (isConfirmed) => {
       if (!this.#unconfirmed.delete(responses)) return
       if (!isConfirmed) return rejectResponses(responses, 'NOT_COORDINATOR')
-      for (const response of responses) this.#later.add(() => response.give())
+      for (const response of responses) this.#options.timers.scheduler.add('sessions', () => response.give())
     })
   }
 
@@ -62,13 +56,13 @@ export class CommittedResponses {
   }
 
   /**
-   * A step may have a response for each member of a large group. Each response must be encoded and written to a socket, so only a limited
-   * number are sent per event loop turn.
+   * A step may have a response for each member of a large group. Each response must be encoded and written to a socket, so only the
+   * first is sent at once. The others are sent even if the state machine is unloaded meanwhile.
    */
   #give(responses: readonly PendingResponse[]): void {
     for (const [index, response] of responses.entries()) {
-      if (index < RESPONSES_PER_TURN_MAX) response.give()
-      else this.#later.add(() => response.give())
+      if (index === 0) response.give()
+      else this.#options.timers.scheduler.add('sessions', () => response.give())
     }
   }
 }

@@ -18,7 +18,7 @@ import { type LimitUse, SampledLimit, Semaphore } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
-import { type Clock, SlicedJobs, type Timer, type Timers } from '@ottla/base/time'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { emptyImage, imageChange, type MetadataImage, type Uuid } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Codec } from '@ottla/protocol/records'
@@ -84,7 +84,6 @@ interface CoordinatorShard<M extends Machine> {
 export class Coordinator<M extends Machine> implements AsyncDisposable {
   readonly topic: InternalTopic
   readonly #options: CoordinatorOptions<M>
-  readonly #jobs: SlicedJobs
   readonly #loadSemaphore = new Semaphore({ permitsMax: LOADS_MAX })
   readonly #shards = new Map<number, CoordinatorShard<M>>()
   readonly #loads = new Set<Promise<void>>()
@@ -95,7 +94,6 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   constructor(options: CoordinatorOptions<M>) {
     this.#options = options
     this.topic = new InternalTopic(options)
-    this.#jobs = new SlicedJobs(options)
     this.#allParked = new SampledLimit({
       name: 'uncommitted_responses',
       max: ALL_PARKED_STEPS_MAX,
@@ -339,7 +337,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     const beganMs = this.#options.clock.monotonicMs()
     const machine = this.#options.makeMachine(shard.index)
     const { signal } = shard.ended
-    const shared = { jobs: this.#jobs, semaphore: this.#loadSemaphore }
+    const shared = { scheduler: this.#options.timers.scheduler, semaphore: this.#loadSemaphore }
     const replayed = await replay({ partition, machine, ...shared, signal })
     if (signal.aborted) return
     // The runner would never be notified of a failure that occurred before the runner subscribed to the partition.
@@ -359,7 +357,6 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
       ...this.#options,
       partition,
       machine,
-      jobs: this.#jobs,
       allParked: this.#allParked,
       logger: this.#loggerOf(shard),
       onEnd: (end) => this.#ended(shard, partition, end),

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
-import { SlicedJobs, type Timer, type Timers } from '@ottla/base/time'
+import type { Timer, Timers } from '@ottla/base/time'
 import { Deadlines } from './deadlines.ts'
 import { step, type TimerStart } from './state-machine.ts'
 
@@ -17,8 +17,6 @@ class Fixture {
   onDue = (timer: TimerStart): void => void this.fired.push(`${timer.key} at ${this.time.monotonicMs()}`)
   readonly deadlines: Deadlines
 
-  readonly jobs: SlicedJobs
-
   constructor(clock: { monotonicMs(): number } = this.time) {
     const { time } = this
     const timers: Timers = {
@@ -26,13 +24,12 @@ class Fixture {
         this.realTimers++
         return time.after(delayMs, callback)
       },
+      scheduler: time.scheduler,
       endOfTurn: (callback) => time.endOfTurn(callback),
       soon: (callback) => time.soon(callback),
       sleep: (delayMs, options) => time.sleep(delayMs, options),
     }
-    this.jobs = new SlicedJobs({ clock: { wallMs: () => 0, monotonicMs: () => clock.monotonicMs() }, timers })
     this.deadlines = new Deadlines({
-      jobs: this.jobs,
       clock: { wallMs: () => time.wallMs(), monotonicMs: () => clock.monotonicMs() },
       timers,
       onDue: (timer) => this.onDue(timer),
@@ -136,33 +133,20 @@ test('a heartbeat that is waiting in the socket buffer prevents the member’s s
   assert.deepEqual(one.fired, [])
 })
 
-test('many simultaneous deadlines are spread over several event loop turns', () => {
-  let nowMs = 0
-  const one = new Fixture({ monotonicMs: () => nowMs })
-  for (let index = 0; index < 10; index++) one.start(`member ${index}`, 0)
-  one.onDue = (timer) => {
-    one.fired.push(timer.key)
-    nowMs += 1
-  }
-  one.time.advance(0)
-  one.time.turn()
-  assert.equal(one.fired.length, 4)
-  for (let turn = 0; turn < 2; turn++) one.time.turn()
-  assert.equal(one.fired.length, 10)
-})
-
-test('the deadlines of all state machines share the time budget of a turn', () => {
-  const { time, jobs } = new Fixture()
+test('the deadlines of all state machines share the time budget of a turn', async () => {
+  const { time } = new Fixture()
   let fired = 0
   const onDue = () => {
     fired++
     time.stall(1)
   }
-  for (let machine = 0; machine < 50; machine++)
-    new Deadlines({ clock: time, timers: time, jobs, onDue }).start({ key: 'member', afterMs: 0, fire: () => step() })
+  for (let machine = 0; machine < 10; machine++) {
+    const deadlines = new Deadlines({ clock: time, timers: time, onDue })
+    for (const key of 'abcdefghij') deadlines.start({ key, afterMs: 0, fire: () => step() })
+  }
   time.advance(0)
-  time.turn()
-  assert.equal(fired, 4)
+  assert.ok((await time.longestTurnMs()) <= 4)
+  assert.equal(fired, 100)
 })
 
 test('a deadline’s callback can schedule, cancel and clear deadlines', async () => {

@@ -11,20 +11,16 @@
  * broke, can reconnect.
  */
 import { assert } from '@ottla/base'
-import type { Clock, SlicedJobs, Timer, Timers } from '@ottla/base/time'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
 import type { TimerStart } from './state-machine.ts'
 
 /** If the timer fires more than this many ms late, the process is assumed to have been paused and unable to serve clients. */
 const STALL_MS = 1000
 const GRACE_MS = 2000
-/** The time for which deadlines fire in one slice, so that the simultaneous expiry of many sessions does not block other work. */
-const SLICE_MS_MAX = 1
 
 export interface DeadlinesOptions {
   readonly clock: Clock
   readonly timers: Timers
-  /** All state machines of a coordinator share it, and thus one time budget for each event loop turn. */
-  readonly jobs: SlicedJobs
   /** Called after the deadline was removed. The function may start timers and may call `clear`. */
   readonly onDue: (timer: TimerStart) => void
 }
@@ -116,31 +112,26 @@ export class Deadlines {
     if (nowMs - this.#realDueMs > STALL_MS) this.#graceUntilMs = nowMs + GRACE_MS
     this.#disarm()
     this.#isFiring = true
-    this.#options.jobs.run(this.#fireDue(), {
+    this.#options.timers.scheduler.run('background', {
+      slices: this.#fireDue(),
       done: () => {
         this.#isFiring = false
         this.#arm()
-      },
-      failed: (error) => {
-        throw error
       },
     })
   };
 
   *#fireDue(): Generator<void, void> {
     const { clock, onDue } = this.#options
-    let startedMs = clock.monotonicMs()
-    for (let nowMs = startedMs; nowMs >= this.#graceUntilMs; nowMs = clock.monotonicMs()) {
+    for (let nowMs = clock.monotonicMs(); nowMs >= this.#graceUntilMs; nowMs = clock.monotonicMs()) {
       const first = this.#heap[0]
       if (first === undefined || first.orderMs > nowMs) return
-      if (nowMs - startedMs >= SLICE_MS_MAX) {
-        yield
-        startedMs = clock.monotonicMs()
-      } else if (first.dueMs > first.orderMs) this.#reposition(first)
+      if (first.dueMs > first.orderMs) this.#reposition(first)
       else {
         this.#remove(first)
         onDue(first.timer)
       }
+      yield
     }
   }
 

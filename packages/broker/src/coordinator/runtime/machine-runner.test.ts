@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SlicedJobs } from '@ottla/base/time'
 import type { ProtocolError } from '@ottla/protocol'
 import { LEADER, PartitionFixture } from '../../testing/partition-fixture.ts'
 import { MachineRunner } from './machine-runner.ts'
@@ -43,7 +42,6 @@ for (const [rule, event, outcome] of EVENTS) {
       clock: time,
       timers: time,
       logger,
-      jobs: new SlicedJobs({ clock: time, timers: time }),
       settings: () => ({ commitTimeoutMs: COMMIT_TIMEOUT_MS, codec: 'none', appendsUnderMinIsr: true }),
       onEnd: () => {},
     })

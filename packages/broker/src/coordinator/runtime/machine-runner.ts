@@ -23,7 +23,7 @@
 import { assert, deferred, type SharedLimit } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
-import type { Clock, Job, SlicedJobs, Timers } from '@ottla/base/time'
+import type { Clock, Job, Timers } from '@ottla/base/time'
 import type { ImageChange } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { BatchBuilder, type Codec } from '@ottla/protocol/records'
@@ -77,7 +77,6 @@ export interface MachineRunnerOptions<M extends Machine> extends WithProbes {
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger
-  readonly jobs: SlicedJobs
   /** The limit on the parked responses of all partitions. */
   readonly allParked?: SharedLimit
   readonly settings: () => {
@@ -309,7 +308,8 @@ export class MachineRunner<M extends Machine> {
 
   #startWork({ key, run }: BackgroundWork): void {
     this.#work.get(key)?.cancel()
-    const job = this.#options.jobs.run(run(), {
+    const job = this.#options.timers.scheduler.run('background', {
+      slices: run(),
       done: (finish) => {
         this.#work.delete(key)
         this.#handle('work', () => finish(this.#nowMs()))

@@ -8,7 +8,7 @@
  */
 
 import { assert, deferred, type Semaphore } from '@ottla/base'
-import type { SlicedJobs } from '@ottla/base/time'
+import type { Scheduler } from '@ottla/base/time'
 import {
   batchAttributes,
   batchBaseOffset,
@@ -41,7 +41,7 @@ class ReplayError extends Error {
 export interface ReplayOptions {
   readonly partition: Partition
   readonly machine: Machine
-  readonly jobs: SlicedJobs
+  readonly scheduler: Scheduler
   /** The semaphore that a load holds while it has log blocks in memory. */
   readonly semaphore: Semaphore
   readonly signal: AbortSignal
@@ -78,7 +78,7 @@ async function replayUpTo(endOffset: number, options: ReplayOptions): Promise<Re
     try {
       options.machine.highWatermarkMoved(partition.highWatermark)
       if (lease.bytes === 0) throw new ReplayError(`Cannot load from offset ${offset}: the read returned no data`)
-      offset = await options.jobs.finish(applyParts(lease.parts, { ...options, offset, replayed }))
+      offset = await options.scheduler.finish('replication', applyParts(lease.parts, { ...options, offset, replayed }))
       replayed.bytes += lease.bytes
     } finally {
       lease.release()

@@ -49,6 +49,7 @@ function fixture({ partitions = 0 } = {}) {
   const served = APIS.map((one): ServedApi => {
     const handle: ServedApi['handle'] = (context, request) => {
       turns.push(elementsIn(request))
+      time.stall(1)
       return one.failedReply(request, { code: 0, message: '', version: context.apiVersion })
     }
     return { ...one, handle }
@@ -157,6 +158,7 @@ test('other clients are served between the chunks of a large request', async () 
   const { reply } = send(Metadata, { topics })
   assert.deepEqual(turns, [])
   time.turn()
+  await new Promise(setImmediate)
   assert.deepEqual(turns, [1000])
   send(Metadata, { topics: [{ name: 'a' }] })
   assert.deepEqual(turns, [1000, 1])

@@ -6,8 +6,8 @@
  * Requests that contain records or come from a group member cannot be split. Most of these requests list existing partitions, so their size
  * is bounded by the size of the cluster.
  */
-import { deferred, type LimitUse } from '@ottla/base'
-import { type Clock, SlicedJobs, type Timers } from '@ottla/base/time'
+import type { LimitUse } from '@ottla/base'
+import type { Clock, Scheduler, Timers } from '@ottla/base/time'
 import {
   type AnyApi,
   elementsMax,
@@ -138,12 +138,12 @@ export interface LargeRequest {
 
 export class RequestSplitter {
   readonly #clock: Clock
-  readonly #jobs: SlicedJobs
+  readonly #scheduler: Scheduler
   #waitingElements = 0
 
   constructor(options: { readonly clock: Clock; readonly timers: Timers }) {
     this.#clock = options.clock
-    this.#jobs = new SlicedJobs(options)
+    this.#scheduler = options.timers.scheduler
   }
 
   get limit(): LimitUse {
@@ -186,26 +186,17 @@ export class RequestSplitter {
   }
 
   async #handlePiece({ served, context, client }: LargeRequest, piece: Struct): Promise<Struct> {
+    await this.#scheduler.next('background')
     try {
-      const { reply } = await this.#inOwnTurn(() => {
-        const beganMs = this.#clock.monotonicMs()
-        const reply = served.handle(context, piece)
-        client.uncountedMs += this.#clock.monotonicMs() - beganMs
-        // Wrap the promise in an object, so that the caller can yield to the event loop without awaiting the response.
-        return { reply }
-      })
+      const beganMs = this.#clock.monotonicMs()
+      const reply = served.handle(context, piece)
+      client.uncountedMs += this.#clock.monotonicMs() - beganMs
       return (await reply) as Struct
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error
       const failure = { code: errorCode(error.error), message: error.message, version: context.apiVersion }
       return served.failedReply(piece, failure) as Struct
     }
-  }
-
-  #inOwnTurn<Result>(work: () => Result): Promise<Result> {
-    const { promise, resolve, reject } = deferred<Result>()
-    this.#jobs.run({ next: () => ({ done: true, value: work() }) }, { done: resolve, failed: reject })
-    return promise
   }
 }
 

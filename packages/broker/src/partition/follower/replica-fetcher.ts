@@ -13,7 +13,7 @@
 import { allocateForReads, type Deferred, deferred, type Random } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { type Network, NetworkError } from '@ottla/base/network'
-import { exponentialBackoffMs, nextTurn, pause, type Timer, type Timers } from '@ottla/base/time'
+import { exponentialBackoffMs, pause, type Timer, type Timers } from '@ottla/base/time'
 import { BrokerConnection } from '@ottla/client/connection'
 import { errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -59,8 +59,6 @@ const FETCH_VERSION_MIN = 17
  * fetch.
  */
 const SYNC_WAIT_MS = 10
-/** A response that takes longer to append, because it has records for hundreds of partitions, continues in the next event loop turn. */
-const APPEND_TURN_MS_MAX = 10
 /**
  * The `maxWaitMs` of a fetch that omits a partition and cannot be extended later. It is short because the omitted partition will
  * soon be ready again.
@@ -291,15 +289,15 @@ export class ReplicaFetcher implements AsyncDisposable {
    * against the request directly before its append, so it may change between two turns as it may while the fetch is in flight.
    */
   async #handleResponse(response: FetchResponse): Promise<void> {
-    const { clock, timers } = this.#options
+    const { timers } = this.#options
     let enough: Deferred<void> | null = null
     let workingCount = 0
     const finished = (): void => {
       if (--workingCount === 0) enough?.resolve()
     }
-    let untilMs = clock.monotonicMs() + APPEND_TURN_MS_MAX
     for (const { topicId, partitions } of response.responses) {
       for (const one of partitions) {
+        if (!timers.scheduler.hasTime('replication')) await timers.scheduler.next('replication')
         const name = { topicId, index: one.partitionIndex }
         const followed = this.#followed.get(name)
         if (followed === undefined) continue
@@ -310,9 +308,6 @@ export class ReplicaFetcher implements AsyncDisposable {
         this.#followed.setState(followed, 'working')
         workingCount++
         this.#finish(followed, work, finished)
-        if (clock.monotonicMs() < untilMs) continue
-        await nextTurn(timers)
-        untilMs = clock.monotonicMs() + APPEND_TURN_MS_MAX
       }
     }
     if (workingCount === 0) return

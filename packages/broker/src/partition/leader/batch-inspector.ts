@@ -196,8 +196,7 @@ export class BatchInspector implements AsyncDisposable {
       if (result !== null) return result
     }
     if (signal.aborted) return null
-    // Yield to the event loop between two jobs, so that other clients are served.
-    await timers.sleep(0)
+    await timers.scheduler.next('requests')
     const steps = inspect(input)
     for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value
   }

@@ -256,27 +256,21 @@ test('a log that is still dirty after its compaction is compacted again in the s
   assert.equal(cleaner.runs.value, 2)
 })
 
-test('a scan yields to the event loop after ten milliseconds', async () => {
+test('a scan of many logs takes no long turn', async () => {
   const fixture = await dirty()
   const { time } = fixture
   await time.run(100)
-  const steps: (number | 'yield')[] = []
-  const taking = (ms: number) => async () => {
-    steps.push(ms)
-    time.stall(ms)
+  let examined = 0
+  const mayDelete = async () => {
+    examined++
+    time.stall(1)
     return false
   }
-  const all = [9, 1, 0, 10, 2].map(
-    (ms) => ({ rules: { compacted: true }, mayDelete: taking(ms) }) as unknown as Partition,
-  )
-  const { endOfTurn } = time
-  time.endOfTurn = (callback) =>
-    endOfTurn.call(time, () => {
-      steps.push('yield')
-      callback()
-    })
-  await fixture.until(fixture.cleanerOf(() => all).clean())
-  assert.deepEqual(steps, [9, 1, 'yield', 0, 10, 'yield', 2])
+  const all = Array.from({ length: 50 }, () => ({ rules: { compacted: true }, mayDelete }) as unknown as Partition)
+  const cleaning = fixture.cleanerOf(() => all).clean()
+  assert.ok((await time.longestTurnMs()) < 5)
+  await fixture.until(cleaning)
+  assert.equal(examined, 50)
 })
 
 test('tombstones that are retained briefly while all replicas are in sync are not logged', async () => {

@@ -16,7 +16,7 @@ import { DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
 import { JobError, type Threads } from '@ottla/base/threads'
-import { type Clock, deletionTime, nextTurn, type Timer, type Timers } from '@ottla/base/time'
+import { type Clock, deletionTime, type Timer, type Timers } from '@ottla/base/time'
 import { BROKER_KEYS, type BrokerConfig } from '@ottla/config'
 import { DECOMPRESSED_BYTES_MAX } from '@ottla/protocol/records'
 import {
@@ -33,8 +33,6 @@ import { tombstonesDueMs } from './tombstone-retention.ts'
 const LOAD_FACTOR = 'log.cleaner.io.buffer.load.factor'
 /** The minimum read size of one compaction step. With smaller reads, the per-step overhead would dominate. */
 const READ_BYTES_MIN = 16 * 1024
-/** How long the cleaner scans logs before it yields to the event loop. Examining a log may read its producer state from disk. */
-const TURN_MS_MAX = 10
 /** A pass starts no compaction after this time, so that its progress is saved, and a log that has become dirtier gets its turn. */
 const PASS_MS_MAX = 15_000
 /** The error codes that are considered transient. */
@@ -156,14 +154,10 @@ export class LogCleaner implements AsyncDisposable {
   async #scan(tried: ReadonlySet<Partition>, sinceMs: number): Promise<Candidate[]> {
     const due: Candidate[] = []
     let dirtyRatioMax = 0
-    const { clock, partitions } = this.#options
-    let turnMs = sinceMs
+    const { timers, partitions } = this.#options
     for (const partition of partitions.all()) {
       if (!partition.rules.compacted || tried.has(partition) || this.#uncleanable.has(partition)) continue
-      if (clock.monotonicMs() - turnMs >= TURN_MS_MAX) {
-        await nextTurn(this.#options.timers)
-        turnMs = clock.monotonicMs()
-      }
+      await timers.scheduler.pace('background')
       const cleanable = await this.#examineIfAllowed(partition, sinceMs)
       if (cleanable === null) continue
       dirtyRatioMax = Math.max(dirtyRatioMax, cleanable.dirtyRatio)

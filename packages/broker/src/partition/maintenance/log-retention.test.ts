@@ -439,18 +439,17 @@ test('the log names the partition of a failed deletion, and of a completed one',
   )
 })
 
-test('a check yields after 25 logs for each of its four workers, and a stop ends it', async () => {
+test('a check of many logs takes no long turn, and a stop ends it', async () => {
   const w = await filled({ hours: [0] })
   let checks = 0
-  w.partition.log.forgetExpiredProducers = () => void checks++
+  w.partition.log.forgetExpiredProducers = () => {
+    w.one.time.stall(1)
+    if (++checks === 200) w.retention.stop()
+  }
   const checking = w.retention.check(Array(250).fill(w.held))
-  const counts: number[] = []
-  w.one.time.endOfTurn(() => {
-    counts.push(checks)
-    w.one.time.endOfTurn(() => w.retention.stop())
-  })
+  assert.ok((await w.one.time.longestTurnMs()) < 10)
   await w.until(checking)
-  assert.deepEqual([counts, checks], [[100], 200])
+  assert.equal(checks, 200)
 })
 
 test('segments older than retention.ms are renamed at the next check, and deleted after a delay', async () => {

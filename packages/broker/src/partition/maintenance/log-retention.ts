@@ -21,7 +21,7 @@
 import { Counter, type Deferred, deferred, util } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
-import { type Clock, deletionTime, nextTurn, type Timer, type Timers } from '@ottla/base/time'
+import { type Clock, deletionTime, type Timer, type Timers } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
 import {
   blockingFutureTimestamp,
@@ -42,8 +42,6 @@ import { localRetentionRules } from './local-retention-rules.ts'
 
 /** The number of logs in one directory that are checked concurrently. */
 const CHECKING_MAX = 4
-/** The number of logs that each concurrent worker checks per event loop iteration. */
-const LOGS_PER_TURN_MAX = 25
 /** The maximum number of log messages per retention check. One additional message reports how many were suppressed. */
 const LINES_PER_CHECK_MAX = 100
 
@@ -269,12 +267,11 @@ export class LogRetention implements AsyncDisposable {
 
   /** Runs checks sequentially. Several concurrent calls share the iterator. */
   async #checkEach(checks: Iterator<Check>, lines: BoundedLines): Promise<void> {
-    let count = 0
     for (let next = checks.next(); !next.done && !this.#isStopped; next = checks.next()) {
       const one = next.value
       one.partition.log.forgetExpiredProducers()
       await this.#unlessDiskFails(one, () => this.#clean(one, lines))
-      if (++count % LOGS_PER_TURN_MAX === 0) await nextTurn(this.#options.timers)
+      await this.#options.timers.scheduler.pace('background')
     }
   }
 

@@ -91,7 +91,7 @@ test('the newest segment is lost if it is missing, or empty after a write, but n
   assert.throws(() => lostFileOf(log, disk), TypeError)
 })
 
-/** Checks `count` logs. `second()` fires the next timer, and returns the numbers of the checked logs for each event loop iteration. */
+/** Checks `count` logs. `second()` fires the next timer, and returns the numbers of the checked logs. */
 function visiting(count: number, directories: readonly object[] = []) {
   const time = new FakeTime()
   const logs = Array.from({ length: count }, (_, index) => {
@@ -99,7 +99,10 @@ function visiting(count: number, directories: readonly object[] = []) {
     return { directory: `${index}`, activeBaseOffset: 0, logEndOffset: 5, isUsable: true, changes }
   })
   const [checked, emptied] = [[] as number[], [] as unknown[]]
-  const stat = (path: string) => ({ size: checked.push(Number.parseInt(path, 10)) })
+  const stat = (path: string) => {
+    time.stall(0.1)
+    return { size: checked.push(Number.parseInt(path, 10)) }
+  }
   const lostFiles = new LostFiles({
     disk: { stat } as unknown as Disk,
     directories: directories as LogDirectory[],
@@ -107,49 +110,41 @@ function visiting(count: number, directories: readonly object[] = []) {
     timers: time,
     onEmptied: (directory) => void emptied.push(directory),
   })
-  const second = (): number[][] => {
+  const second = async (): Promise<number[]> => {
     time.advance(1000)
-    const turns = [checked.splice(0)]
-    while (time.pendingTurn && turns.length < 20) {
-      time.turn()
-      turns.push(checked.splice(0))
-    }
-    return turns
+    assert.ok((await time.longestTurnMs()) < 11)
+    return checked.splice(0)
   }
   return { time, logs, checked, emptied, lostFiles, second }
 }
 
-test('a second visits up to 500 logs, 50 in each event loop iteration, and checks about 50 idle logs', () => {
+test('a second visits up to 500 logs in short turns, and checks about 50 idle logs', async () => {
   // biome-ignore format: a table
-  const rows: [logs: number, checksOfSeconds: number[][]][] = [
-    [3, [[3], [3], [3]]],
-    [99, [[50, 49], [50, 49], [50, 49]]],
-    [120, [[50, 50, 20], [25, 25, 10], [25, 25, 10]]],
-    [620, [Array(10).fill(50), [50, 50, 20], Array(10).fill(5), [5, 5, 2]]],
+  const rows: [logs: number, checksOfSeconds: number[]][] = [
+    [3, [3, 3, 3]],
+    [99, [99, 99, 99]],
+    [120, [120, 60, 60]],
+    [620, [500, 120, 50, 12]],
   ]
   for (const [count, expected] of rows) {
     const { lostFiles, second } = visiting(count)
     lostFiles.start()
-    assert.deepEqual(
-      expected.map(() => second().map(({ length }) => length)),
-      expected,
-      `${count} logs`,
-    )
+    for (const checks of expected) assert.equal((await second()).length, checks, `${count} logs`)
   }
 })
 
-test('idle logs take turns, a log that has grown is checked out of turn, and an unusable log is skipped', () => {
+test('idle logs take turns, a log that has grown is checked out of turn, and an unusable log is skipped', async () => {
   const { logs, lostFiles, second } = visiting(150)
   lostFiles.start()
-  second()
-  const firstChecked = () => second().flat().slice(0, 3)
-  assert.deepEqual(firstChecked(), [2, 5, 8])
+  await second()
+  const firstChecked = async () => (await second()).slice(0, 3)
+  assert.deepEqual(await firstChecked(), [2, 5, 8])
   logs[0]!.logEndOffset++
-  assert.deepEqual(firstChecked(), [0, 1, 4])
+  assert.deepEqual(await firstChecked(), [0, 1, 4])
   logs[3]!.isUsable = false
-  assert.deepEqual(firstChecked(), [0, 6, 9])
+  assert.deepEqual(await firstChecked(), [0, 6, 9])
   logs[2]!.changes.isPartlyTruncated = true
-  assert.deepEqual(firstChecked(), [5, 8, 11])
+  assert.deepEqual(await firstChecked(), [5, 8, 11])
 })
 
 test('each second checks the journals and reports the emptied directories, and a stop ends the checks at once', () => {
@@ -163,7 +158,7 @@ test('each second checks the journals and reports the emptied directories, and a
   time.advance(1000)
   lostFiles[Symbol.dispose]()
   time.turn()
-  assert.deepEqual([journalChecks, emptied, checked.length, time.pendingTimers], [1, [directories[1]], 50, 0])
+  assert.deepEqual([journalChecks, emptied, checked.length, time.pendingTimers], [1, [directories[1]], 0, 0])
   visiting(0).lostFiles[Symbol.dispose]()
 })
 

@@ -7,7 +7,7 @@
  * that has grown is checked at every visit, because it is acknowledging records. Idle logs take turns. The journal files are checked too.
  */
 import { type Disk, DiskError } from '@ottla/base/disk'
-import type { Timer, Timers } from '@ottla/base/time'
+import type { Job, Timer, Timers } from '@ottla/base/time'
 import type { PartitionImage } from '@ottla/metadata'
 import { fileName, LOG_SUFFIX, type Log } from '@ottla/storage'
 import { possibleLeaders } from '../../cluster/controller/partition-change.ts'
@@ -15,9 +15,8 @@ import type { Held } from '../held-partitions.ts'
 import type { LogDirectory } from '../storage/log-directories.ts'
 
 const INTERVAL_MS = 1000
-/** The maximum number of logs that are checked per interval, and per event loop iteration. */
+/** The maximum number of logs that are checked per interval. */
 const LOGS_MAX = 500
-const LOGS_PER_TURN_MAX = 50
 /** About this many idle logs are checked per interval. */
 const IDLE_LOGS = 50
 
@@ -41,7 +40,7 @@ export class LostFiles implements Disposable {
   #idleRounds = 1
   /** The end offset of each log at its last visit. */
   readonly #endOffsets = new WeakMap<Log, number>()
-  #isOver = false
+  #checking: Job | null = null
 
   constructor(options: LostFilesOptions) {
     this.#options = options
@@ -54,28 +53,28 @@ export class LostFiles implements Disposable {
         if (directory.isEmptied) this.#options.onEmptied(directory)
         directory.journal?.checkFiles()
       }
-      this.#checkSome(LOGS_MAX)
+      this.#checking?.cancel()
+      this.#checking = this.#options.timers.scheduler.run('background', { slices: this.#checkSome() })
       this.start()
     })
   }
 
   [Symbol.dispose](): void {
-    this.#isOver = true
+    this.#checking?.cancel()
     this.#timer?.cancel()
   }
 
-  #checkSome(left: number): void {
-    if (this.#isOver) return
+  *#checkSome(): Generator<void, void> {
     this.#round ??= this.#options.held()[Symbol.iterator]()
-    for (let count = 0; count < LOGS_PER_TURN_MAX; count++) {
+    for (let count = 0; count < LOGS_MAX; count++) {
       const next = this.#round.next()
       if (next.done) {
         this.#endRound()
         return
       }
       this.#checkLog(next.value.partition.log)
+      yield
     }
-    if (left > LOGS_PER_TURN_MAX) this.#options.timers.endOfTurn(() => this.#checkSome(left - LOGS_PER_TURN_MAX))
   }
 
   #endRound(): void {

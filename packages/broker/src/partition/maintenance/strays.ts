@@ -4,7 +4,7 @@
  */
 import type { Disk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
-import { nextTurn, type Timer, type Timers } from '@ottla/base/time'
+import type { Timer, Timers } from '@ottla/base/time'
 import type { MetadataImage } from '@ottla/metadata'
 import { type DelayedRemovals, PartitionMetadataError, readPartitionMetadata } from '@ottla/storage'
 import type { LogDirectory } from '../storage/log-directories.ts'
@@ -16,8 +16,6 @@ const SUFFIX = '-stray'
 export const CHECK_INTERVAL_MS = 2_000
 /** Every so many checks, the log directories are listed again, because an operator may have removed strays by hand. */
 const CHECKS_PER_SCAN = 30
-/** An operation on a file takes up to 100 µs, and a broker may have thousands of strays with thousands of files. */
-const OPERATIONS_PER_TURN_MAX = 64
 
 export interface StraysOptions {
   readonly disk: Disk
@@ -47,7 +45,6 @@ export class Strays implements Disposable {
   #scanning: Promise<void> = Promise.resolve()
   #timer: Timer | null = null
   #checksUntilScan = 0
-  #operations = 0
   #state: 'new' | 'started' | 'closed' = 'new'
 
   constructor(options: StraysOptions) {
@@ -129,7 +126,7 @@ export class Strays implements Disposable {
     for (const [directory, own] of Map.groupBy(strays, (stray) => stray.directory)) {
       const renamed: string[] = []
       for (const stray of own) {
-        await this.#pace()
+        await this.#options.timers.scheduler.pace('background')
         const reason = this.#state === 'closed' ? null : reasonFor(stray)
         const path = reason === null ? null : this.#rename(stray, reason)
         if (path === null) left.push(stray)
@@ -186,9 +183,9 @@ export class Strays implements Disposable {
   async #bytesOf(path: string): Promise<number> {
     const { disk } = this.#options
     let bytes = 0
-    await this.#pace()
+    await this.#options.timers.scheduler.pace('background')
     for (const { name, isDirectory } of nullOnStorageFailure(() => disk.list(path)) ?? []) {
-      await this.#pace()
+      await this.#options.timers.scheduler.pace('background')
       if (!isDirectory) bytes += nullOnStorageFailure(() => disk.stat(`${path}/${name}`))?.size ?? 0
     }
     return bytes
@@ -201,9 +198,5 @@ export class Strays implements Disposable {
       if (error instanceof PartitionMetadataError) return null
       throw error
     }
-  }
-
-  async #pace(): Promise<void> {
-    if (++this.#operations % OPERATIONS_PER_TURN_MAX === 0) await nextTurn(this.#options.timers)
   }
 }

@@ -407,17 +407,14 @@ test('the directories of many partitions are renamed over several event loop ite
   ])
   const { disk, time } = one
   const rename = disk.rename.bind(disk)
-  const counts: number[] = []
-  let count = 0
-  const endTurn = () => {
-    counts.push(count)
-    count = 0
-  }
   disk.rename = (from, to) => {
-    if (count++ === 0) time.endOfTurn(endTurn)
+    time.stall(1)
     rename(from, to)
   }
   one.publish([])
+  const startMs = time.monotonicMs()
+  assert.ok((await time.longestTurnMs()) < 10)
+  assert.ok(time.monotonicMs() - startMs >= 200)
   await time.run(DELETE_DELAY_MS + 1000)
-  assert.deepEqual([counts, one.names()], [[64, 64, 64, 8], []])
+  assert.deepEqual(one.names(), [])
 })

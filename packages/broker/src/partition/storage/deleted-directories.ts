@@ -10,13 +10,10 @@
 
 import { type Disk, DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
-import { nextTurn, type Timers } from '@ottla/base/time'
+import type { Timers } from '@ottla/base/time'
 import type { DelayedRemovals, Log } from '@ottla/storage'
 import type { LogDirectory } from './log-directories.ts'
 import { nullOnStorageFailure, unlessRejected } from './storage-failures.ts'
-
-/** A rename takes up to 100 µs, and thousands of partitions may be deleted at once. */
-const RENAMES_PER_TURN_MAX = 64
 
 export interface DeletedDirectory {
   readonly directory: LogDirectory
@@ -65,9 +62,6 @@ export class DeletedDirectories {
   readonly #leaving = new Map<string, Promise<unknown>>()
   /** The directories whose rename has failed, by path. */
   readonly #unrenamed = new Map<string, DeletedDirectory>()
-  /** The renames since the last pause. All removals share the limit. */
-  #renameCount = 0
-  #pause: Promise<void> | null = null
   #isOver = false
 
   constructor(options: DeletedDirectoriesOptions) {
@@ -163,18 +157,9 @@ export class DeletedDirectories {
     // checkpoints are written before the name is reused.
     await Promise.all([unlessRejected(directory.checkpoints.flush()), areLogsOpen && this.#closeLogs(own)])
     for (const one of own) {
-      while (this.#renameCount === RENAMES_PER_TURN_MAX) await this.#pauseRenames()
-      this.#renameCount++
+      await this.#options.timers.scheduler.next('background')
       await attempt([one], left, async () => this.#renameOne(one))
     }
-  }
-
-  #pauseRenames(): Promise<void> {
-    this.#pause ??= nextTurn(this.#options.timers).then(() => {
-      this.#pause = null
-      this.#renameCount = 0
-    })
-    return this.#pause
   }
 
   /** Does nothing if the directory does not exist, because it was removed manually, or renamed by an earlier attempt. */

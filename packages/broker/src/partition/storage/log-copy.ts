@@ -11,13 +11,11 @@
  */
 import { firstIndex } from '@ottla/base'
 import { type Disk, DiskError, type DiskFile, type FileStat, type SyncQueue } from '@ottla/base/disk'
-import { nextTurn, type Timers } from '@ottla/base/time'
+import type { Timers } from '@ottla/base/time'
 import { fileName, LOG_SUFFIX, type Log } from '@ottla/storage'
 
 /** The number of bytes that are copied and fsynced at a time. The fsyncs of producers wait for whatever the disk is writing. */
 const CHUNK_BYTES_MAX = 1024 * 1024
-/** The number of files that are examined in one event loop iteration. */
-const FILES_PER_TURN_MAX = 100
 /**
  * Matches the files that do not belong to the log, or only to its place in this log directory. Without its `.incarnation` file, the copy
  * never receives the entries of the old directory's journal, which a closed log does not need.
@@ -107,8 +105,8 @@ export class LogCopy {
     if (nested) throw new DiskError(`Cannot copy "${log.directory}/${nested.name}": it is a directory`, 'EISDIR')
     const names = new Set(entries.map(({ name }) => name))
     for (const { name } of disk.list(path)) if (!names.has(name)) await this.#remove(name, options)
-    for (const [count, name] of [...names].entries()) {
-      if (count % FILES_PER_TURN_MAX === FILES_PER_TURN_MAX - 1) await nextTurn(timers)
+    for (const name of names) {
+      await timers.scheduler.pace('background')
       options.signal.throwIfAborted()
       await this.#update(log, { ...options, name })
     }

@@ -141,6 +141,7 @@ export class LogMachine {
   #timers(): Timers {
     return {
       after: (delayMs, callback) => this.time.after(delayMs, callback),
+      scheduler: this.time.scheduler,
       endOfTurn: (callback) => this.time.endOfTurn(callback),
       soon: (callback) => this.time.soon(callback),
       sleep: (delayMs, options) => this.time.sleep(delayMs, options),
