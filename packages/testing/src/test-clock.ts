@@ -9,8 +9,6 @@ export const AT_EACH_ADVANCE_MS = 2 ** 31 - 2
 
 /** The number of event loop iterations to wait for work that expired timers start, such as a coordinator's write. */
 const SETTLING_TURNS = 20
-/** Deadlines fire as background work. The wait for it is bounded, because other clusters in the process share the scheduler. */
-const BACKGROUND_TURNS_MAX = 5_000
 
 /** The final part of an `advance`, which is applied in small steps. Must be between GRACE_MS and STALL_MS in deadlines.ts. */
 const STEPPED_MS = 2_500
@@ -94,8 +92,6 @@ export class TestClock implements Clock, Timers {
       if (leftMs > 0) timer.real = systemTimers.after(leftMs, () => this.#fire(timer))
       else this.#fire(timer)
     }
-    const hasBackground = () => this.scheduler.stats.some(({ name, waiting }) => name === 'background' && waiting > 0)
-    for (let turn = 0; turn < BACKGROUND_TURNS_MAX && hasBackground(); turn++) await nextTurn(systemTimers)
     for (let turn = 0; turn < SETTLING_TURNS; turn++) await nextTurn(systemTimers)
   }
 

@@ -67,6 +67,21 @@ test('when all classes are saturated, each gets an equal share, however many job
   }
 })
 
+test('a job and a long queue of its class each get half of the time, even after a pause in a step', async () => {
+  const time = new FakeTime()
+  const { scheduler } = time
+  const jobs = [saturate(time, 'requests'), saturate(time, 'requests')]
+  scheduler.add('requests', () => time.stall(60_000))
+  let served = 0
+  const serve = (): void => {
+    served++
+    time.stall(0.25)
+  }
+  for (let count = 0; count < 5_000; count++) scheduler.add('requests', serve)
+  for (let count = 0; count < 20; count++) await turn(time)
+  assert.ok(jobs.every(({ ms }) => ms > 40) && served * 0.25 > 80, `${served}`)
+})
+
 test('a step that exceeds the whole budget does not take the share of later classes', async () => {
   const time = new FakeTime()
   saturate(time, 'replication', 3 * BUDGET_MS)
@@ -127,7 +142,7 @@ test('a job ends with its result, its error or its cancellation', async () => {
 test('the other steps still run after one has thrown', async () => {
   for (const name of ['requests', 'writes'] as const) {
     const time = new FakeTime()
-    time.scheduler.add(name, () => assert.fail('a bug'))
+    time.scheduler.resume(name, () => assert.fail('a bug'))
     const others = Promise.all([time.scheduler.next(name), time.scheduler.next('background')])
     assert.throws(() => time.turn(), /a bug/)
     await time.until(others)
@@ -152,7 +167,7 @@ test('model: under random bursts, each class keeps its order and advances in eve
       // Work runs at once, in a callback, or after an `await`. The budget must cover all three.
       if (scheduler.hasTime(one.name)) work()
       else if (one.name === 'writes' || random.below(2) === 0) scheduler.add(one.name, work)
-      else void scheduler.next(one.name).then(work)
+      else scheduler.add(one.name, () => void Promise.resolve().then(work))
     }
     for (let count = 0; count < 30 || time.pendingTurn; count++) {
       const startMs = time.monotonicMs()

@@ -4,11 +4,12 @@
  * A turn of the loop has two phases, and each may use `BUDGET_MS`. While the loop reads its input, work runs at once, unless its class
  * has a queue or the budget is spent. At the end of the turn, the queues run in the order of their classes, and share the budget equally.
  *
- * Invariant: every class with a queue runs at least one step in every turn, in FIFO order, and starts no further step after its share.
- * The callers bound the queues: a connection, a log or a job has one entry at a time.
+ * Invariant: every class with a queue runs at least one step in every turn, and starts no further step after its share.
+ * The callers bound the queues: a connection, a log, a segment or a job has one entry at a time.
  */
 import { deferred } from '../deferred.ts'
 import type { Clock } from './clock.ts'
+import { WorkQueue } from './work-queue.ts'
 
 /** The classes in the order in which they run. `writes` follows the classes that append, so that one write has all batches of a turn. */
 export const WORK_CLASSES = [
@@ -22,6 +23,8 @@ export const WORK_CLASSES = [
 ] as const
 
 export type WorkClass = (typeof WORK_CLASSES)[number]
+
+type Queue = WorkQueue<WorkClass>
 
 export const BUDGET_MS = 10
 /** A step that has more to do goes to the end of its queue after this time. */
@@ -79,7 +82,7 @@ export class Scheduler {
   /** The index of the queue that runs, or −1. */
   #running = -1
   /** The class whose time is being counted, and since when. */
-  #charged: WorkQueue | null = null
+  #charged: Queue | null = null
   #chargedMs = 0
 
   constructor(options: SchedulerOptions) {
@@ -97,18 +100,23 @@ export class Scheduler {
     if (this.#phase === 'queues')
       return nowMs < this.#stepEndMs && (queue.waiting === 0 || queue === this.#queues[this.#running])
     this.#charge(queue, nowMs)
-    return queue.waiting === 0 && nowMs < this.#turnStartMs + (queue.isBulk ? BULK_MS_MIN : BUDGET_MS)
+    return queue.waiting === 0 && nowMs < this.#turnStartMs + (isBulk(queue) ? BULK_MS_MIN : BUDGET_MS)
   }
 
   /** Runs the step at the end of this or a later turn. The promise callbacks that it causes count as part of it. */
   add(name: WorkClass, step: () => void): void {
-    this.#byName.get(name)!.push(step, this.#enter())
+    this.#byName.get(name)!.arrivals.push(step, this.#enter())
   }
 
-  /** Like `add`. The step is the code that follows the `await`. */
+  /** Like `add`, for work that has begun. It shares the class's time equally with all added steps, instead of waiting behind them. */
+  resume(name: WorkClass, step: () => void): void {
+    this.#byName.get(name)!.jobs.push(step, this.#enter())
+  }
+
+  /** Like `resume`. The step is the code that follows the `await`. */
   next(name: WorkClass): Promise<void> {
     const { promise, resolve } = deferred<void>()
-    this.add(name, resolve)
+    this.resume(name, resolve)
     return promise
   }
 
@@ -130,10 +138,10 @@ export class Scheduler {
           return failed(error)
         }
         if (slice.done) return done?.(slice.value)
-        if (!this.hasTime(name)) return this.add(name, step)
+        if (!this.hasTime(name)) return this.resume(name, step)
       }
     }
-    this.add(name, step)
+    this.resume(name, step)
     return {
       cancel: () => {
         isCancelled = true
@@ -169,7 +177,7 @@ export class Scheduler {
     return nowMs
   }
 
-  #charge(queue: WorkQueue | null, nowMs: number): void {
+  #charge(queue: Queue | null, nowMs: number): void {
     if (this.#charged !== null) this.#charged.busyMs += nowMs - this.#chargedMs
     this.#charged = queue
     this.#chargedMs = nowMs
@@ -198,13 +206,13 @@ export class Scheduler {
     // A long step of an earlier class must not reduce this one to a single step in each turn.
     const equalMs = Math.max((this.#turnEndMs! - nowMs) / sharing, BUDGET_MS / WORK_CLASSES.length)
     const bulkMs = Math.max(BULK_MS_MIN, (nowMs - this.#turnStartMs) * BULK_SHARE)
-    this.#shareEndMs = nowMs + (queue.isBulk ? Math.min(equalMs, bulkMs) : equalMs)
+    this.#shareEndMs = nowMs + (isBulk(queue) ? Math.min(equalMs, bulkMs) : equalMs)
     this.#charge(queue, nowMs)
     if (queue.name === 'writes') this.#runWrites(queue, nowMs)
     else this.#runStep(queue, nowMs)
   }
 
-  #runStep(queue: WorkQueue, nowMs: number): void {
+  #runStep(queue: Queue, nowMs: number): void {
     this.#stepEndMs = Math.min(this.#shareEndMs, nowMs + STEP_MS_MAX)
     try {
       queue.take(nowMs)()
@@ -214,13 +222,14 @@ export class Scheduler {
   }
 
   /** No promise callback runs between two writes, because the journal would then commit the first one alone. */
-  #runWrites(queue: WorkQueue, startMs: number): void {
+  #runWrites(queue: Queue, startMs: number): void {
     let nowMs = startMs
     this.#stepEndMs = this.#shareEndMs
     try {
       for (let left = queue.waiting; left > 0 && nowMs < this.#shareEndMs; left--) {
         queue.take(nowMs)()
         nowMs = this.#options.clock.monotonicMs()
+        queue.endStep(nowMs)
       }
     } finally {
       this.#shareEndMs = nowMs
@@ -238,6 +247,7 @@ export class Scheduler {
   readonly #continue = (): void => {
     const queue = this.#queues[this.#running]!
     const nowMs = this.#options.clock.monotonicMs()
+    queue.endStep(nowMs)
     if (hasWork(queue) && nowMs < this.#shareEndMs) this.#runStep(queue, nowMs)
     else this.#runNextClass(nowMs)
   }
@@ -253,48 +263,10 @@ export class Scheduler {
   }
 }
 
-function hasWork(queue: WorkQueue): boolean {
+function isBulk({ name }: Queue): boolean {
+  return name === 'responses' || name === 'background'
+}
+
+function hasWork(queue: Queue): boolean {
   return queue.waiting > 0
-}
-
-interface Entry {
-  readonly step: () => void
-  readonly sinceMs: number
-  next: Entry | null
-}
-
-class WorkQueue implements WorkStats {
-  readonly name: WorkClass
-  readonly isBulk: boolean
-  waiting = 0
-  steps = 0
-  waitedMs = 0
-  busyMs = 0
-  #first: Entry | null = null
-  #last: Entry | null = null
-
-  constructor(name: WorkClass) {
-    this.name = name
-    this.isBulk = name === 'responses' || name === 'background'
-  }
-
-  push(step: () => void, nowMs: number): void {
-    const entry: Entry = { step, sinceMs: nowMs, next: null }
-    if (this.#last === null) this.#first = entry
-    else this.#last.next = entry
-    this.#last = entry
-    this.waiting++
-  }
-
-  take(nowMs: number): () => void {
-    const entry = this.#first!
-    this.#first = entry.next
-    // An entry in V8's old generation would otherwise keep all later ones alive.
-    entry.next = null
-    if (this.#first === null) this.#last = null
-    this.waiting--
-    this.steps++
-    this.waitedMs += nowMs - entry.sinceMs
-    return entry.step
-  }
 }

@@ -706,12 +706,16 @@ test('a large response goes ahead of those for consumers only if it is for a fol
     const fixture = await Fixture.open()
     const backlog = addBacklog(fixture.time, 'responses')
     const waitedMs: number[] = []
-    t.mock.method(fixture.socket, 'write', () => void waitedMs.push(backlog.doneMs))
+    const write = fixture.socket.write.bind(fixture.socket)
+    t.mock.method(fixture.socket, 'write', (...args: Parameters<typeof write>) => {
+      waitedMs.push(backlog.doneMs)
+      write(...args)
+    })
     fixture.handle = ({ context }) => {
       if (isFollower) context.acceptFollower()
       return replyOf(900_000)
     }
     await fixture.send(1)
-    assert.equal(waitedMs[0]! < 10, isFollower)
+    assert.deepEqual([waitedMs[0]! < 10, fixture.arrived()], [isFollower, [1]])
   }
 })

@@ -261,7 +261,7 @@ export class LogOpener implements AsyncDisposable {
   async #openAndContinue(replica: Replica, beforeMove?: ClosedReplica): Promise<void> {
     // Opening a small log never yields to the event loop. Without this wait, a topic with a thousand partitions would block the event loop
     // for a second.
-    await this.#options.timers.scheduler.next('replication')
+    await this.#options.timers.scheduler.next('requests')
     if (this.#isStarted && this.#options.probes?.buggify('broker.log-opens-slowly'))
       await this.#options.timers.sleep(SLOW_OPENING_MS)
     await this.#open(replica, beforeMove).catch((error) => this.#notOpened(replica, error))

@@ -35,7 +35,7 @@ export class RecordCopier {
       this.#excerpt = null
       this.#failure = null
       // Yield to the event loop explicitly, because a read that is served from memory never yields.
-      await this.#timers.scheduler.next('background')
+      await this.#timers.scheduler.pace('background')
       this.#batch = await this.#partition.reads.batchAt(offset)
     }
     if (this.#batch === null) return null
@@ -55,7 +55,7 @@ export class RecordCopier {
 
 /** Moves the reader to the first record at or after the offset. Returns false if there is none. */
 function advance(reader: RecordReader, offset: number): boolean {
-  while (reader.offset < offset) if (!reader.next()) return false
+  while (reader.offset < offset) if (!reader.pace()) return false
   return true
 }
 

@@ -64,7 +64,6 @@ export class ObjectWriter implements AsyncDisposable {
   id: Uuid
   readonly traffic = { objects: new Counter(), failedObjects: new Counter(), bytes: new Counter() }
   readonly #options: ObjectWriterOptions
-  /** Completions are time-sliced, because a large object has thousands of batches, and each batch has a completion callback to run. */
   readonly #uploading: HedgedRequests
   readonly #queues = new Map<string, Queue>()
   #collection: Collection = new Map()
@@ -182,6 +181,7 @@ export class ObjectWriter implements AsyncDisposable {
     }
     this.#uploads--
     this.#uploadIfDue()
+    // A large object has thousands of batches, and each has a completion callback.
     await this.#options.timers.scheduler.finish('requests', this.#completeBatches(collection))
     this.#open.delete(number)
     this.#endIfDone()

@@ -167,11 +167,16 @@ test('a large snapshot is loaded in slices when its log is opened, with or witho
     }
     await fixture.finished(log[Symbol.asyncDispose]())
     // Each slice seems to use up the time of its turn.
-    t.mock.method(time.scheduler, 'hasTime', () => false)
+    let nowMs = time.monotonicMs()
+    t.mock.method(time, 'monotonicMs', () => (nowMs += 10))
     const how = hasSummary ? { remembered: log.summary } : { cleanShutdown: true, recoveryPoint: 1200 }
     const reopened = await fixture.finished(fixture.open(how))
     assert.deepEqual(
-      [time.scheduler.stats[0]!.steps > 2, reopened.firstOpenOffset, idsOf(reopened).length],
+      [
+        time.scheduler.stats.some(({ name, waitedMs }) => name === 'requests' && waitedMs > 0),
+        reopened.firstOpenOffset,
+        idsOf(reopened).length,
+      ],
       [true, 700, 1200],
     )
   }

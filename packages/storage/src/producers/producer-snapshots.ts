@@ -81,7 +81,7 @@ export class ProducerSnapshots {
   async loadAt(producers: ProducerStates, offset: number): Promise<boolean> {
     const bytes = this.read(offset)
     if (this.#scheduler === undefined || bytes.length <= SNAPSHOT_SLICE_BYTES) return producers.loadSnapshot(bytes)
-    return await this.#scheduler.finish('replication', producers.loadSlices(bytes))
+    return await this.#scheduler.finish('requests', producers.loadSlices(bytes))
   }
 
   /** Returns the bytes of the snapshot at this offset, or none if it is missing. Throws DiskError. */

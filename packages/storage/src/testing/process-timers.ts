@@ -5,6 +5,9 @@
 import type { WithProbes } from '@ottla/base/probes'
 import { type Clock, Scheduler, sleepWith, type Timer, type Timers } from '@ottla/base/time'
 
+/** The cost of a step, unless the run has low limits. */
+const STEP_MS = 0.01
+
 type State = 'running' | 'stopped' | 'over'
 
 export class ProcessTimers implements Timers, Clock {
@@ -29,7 +32,7 @@ export class ProcessTimers implements Timers, Clock {
     this.#wallOffsetMs = options.wallOffsetMs ?? (() => 0)
     // Simulated work takes no time, so no budget would ever be spent. The scheduler's own clock therefore advances with each reading.
     const { probes } = options
-    const stepMs = probes?.knob('limit.step-ms') ?? 0
+    const stepMs = probes?.knob('limit.step-ms') ?? STEP_MS
     let readings = 0
     this.scheduler = new Scheduler({
       clock: { monotonicMs: () => stepMs * readings++ },

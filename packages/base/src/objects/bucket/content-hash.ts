@@ -7,7 +7,7 @@ const SLICE_BYTES = 1_048_576
 /** Hashes in slices, because several parts in a row would block the event loop for tens of milliseconds. */
 export async function updateInSlices(hash: Hash, content: Uint8Array): Promise<Hash> {
   for (let at = 0; at < content.length; at += SLICE_BYTES) {
-    if (at > 0) await systemTimers.scheduler.next('background')
+    if (at > 0) await systemTimers.scheduler.next('requests')
     hash.update(content.subarray(at, at + SLICE_BYTES))
   }
   return hash

@@ -37,7 +37,7 @@ export class CommittedResponses {
     leaderRole.confirmLeadership(decidedMs, (isConfirmed) => {
       if (!this.#unconfirmed.delete(responses)) return
       if (!isConfirmed) return rejectResponses(responses, 'NOT_COORDINATOR')
-      for (const response of responses) this.#options.timers.scheduler.add('sessions', () => response.give())
+      for (const response of responses) this.#options.timers.scheduler.resume('sessions', () => response.give())
     })
   }
 
@@ -62,7 +62,7 @@ export class CommittedResponses {
   #give(responses: readonly PendingResponse[]): void {
     for (const [index, response] of responses.entries()) {
       if (index === 0) response.give()
-      else this.#options.timers.scheduler.add('sessions', () => response.give())
+      else this.#options.timers.scheduler.resume('sessions', () => response.give())
     }
   }
 }

@@ -6,8 +6,8 @@
  * It fires early, and is rescheduled if nothing is due.
  *
  * After a process pause (SIGSTOP, a suspended laptop, a blocked event loop), many deadlines have passed, but the heartbeats that would have
- * postponed them are still in the socket buffers. No deadline therefore fires before the input of the event loop turn has been read. If the
- * real timer fires much too late, no deadline fires for another `GRACE_MS`, so that clients that were also paused, or whose connections
+ * postponed them are still in the socket buffers. No deadline therefore fires before the input of the event loop turn has been served. If
+ * the timer is much too late, no deadline fires for another `GRACE_MS`, so that clients that were also paused, or whose connections
  * broke, can reconnect.
  */
 import { assert } from '@ottla/base'
@@ -108,24 +108,32 @@ export class Deadlines {
   }
 
   readonly #fired = (): void => {
-    const nowMs = this.#options.clock.monotonicMs()
-    if (nowMs - this.#realDueMs > STALL_MS) this.#graceUntilMs = nowMs + GRACE_MS
+    const { timers } = this.#options
+    const firedMs = this.#checkForPause(this.#realDueMs)
     this.#disarm()
     this.#isFiring = true
-    this.#options.timers.scheduler.run('background', {
-      slices: this.#fireDue(),
-      done: () => {
-        this.#isFiring = false
-        this.#arm()
-      },
-    })
-  };
+    const done = (): void => {
+      this.#checkForPause(firedMs)
+      this.#isFiring = false
+      this.#arm()
+    }
+    const fire = () => timers.scheduler.run('sessions', { slices: this.#fireDue(firedMs), done })
+    // Queue behind the heartbeats that have arrived by the end of this turn.
+    timers.endOfTurn(() => timers.scheduler.add('sessions', fire))
+  }
 
-  *#fireDue(): Generator<void, void> {
-    const { clock, onDue } = this.#options
-    for (let nowMs = clock.monotonicMs(); nowMs >= this.#graceUntilMs; nowMs = clock.monotonicMs()) {
+  /** Starts the grace period if it is much later than expected. Returns the time. */
+  #checkForPause(expectedMs: number): number {
+    const nowMs = this.#options.clock.monotonicMs()
+    if (nowMs - expectedMs > STALL_MS) this.#graceUntilMs = nowMs + GRACE_MS
+    return nowMs
+  }
+
+  *#fireDue(firedMs: number): Generator<void, void> {
+    const { onDue } = this.#options
+    while (firedMs >= this.#graceUntilMs) {
       const first = this.#heap[0]
-      if (first === undefined || first.orderMs > nowMs) return
+      if (first === undefined || first.orderMs > firedMs) return
       if (first.dueMs > first.orderMs) this.#reposition(first)
       else {
         this.#remove(first)

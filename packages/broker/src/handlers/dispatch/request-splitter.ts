@@ -186,7 +186,7 @@ export class RequestSplitter {
   }
 
   async #handlePiece({ served, context, client }: LargeRequest, piece: Struct): Promise<Struct> {
-    await this.#scheduler.next('background')
+    await this.#scheduler.next(client.isBroker || client.isFollower ? 'replication' : 'background')
     try {
       const beganMs = this.#clock.monotonicMs()
       const reply = served.handle(context, piece)

@@ -147,7 +147,7 @@ test('idle logs take turns, a log that has grown is checked out of turn, and an 
   assert.deepEqual(await firstChecked(), [5, 8, 11])
 })
 
-test('each second checks the journals and reports the emptied directories, and a stop ends the checks at once', () => {
+test('each second checks the journals and reports the emptied directories, and a stop ends the checks at once', async () => {
   let journalChecks = 0
   const directories = [
     { isEmptied: false, journal: { checkFiles: () => journalChecks++ } },
@@ -156,8 +156,10 @@ test('each second checks the journals and reports the emptied directories, and a
   const { time, checked, emptied, lostFiles } = visiting(60, directories)
   lostFiles.start()
   time.advance(1000)
-  lostFiles[Symbol.dispose]()
   time.turn()
+  assert.ok(checked.splice(0).length < 60)
+  lostFiles[Symbol.dispose]()
+  await time.settle()
   assert.deepEqual([journalChecks, emptied, checked.length, time.pendingTimers], [1, [directories[1]], 0, 0])
   visiting(0).lostFiles[Symbol.dispose]()
 })

@@ -156,8 +156,10 @@ export class DeletedDirectories {
     // The flush may fail on a full disk, and the topic may have been deleted to free space. Ignoring the failure is safe, because the
     // checkpoints are written before the name is reused.
     await Promise.all([unlessRejected(directory.checkpoints.flush()), areLogsOpen && this.#closeLogs(own)])
+    const { scheduler } = this.#options.timers
     for (const one of own) {
-      await this.#options.timers.scheduler.next('background')
+      // With `pace`, many concurrent removals would all pass the check before the first rename.
+      if (!scheduler.hasTime('background')) await scheduler.next('background')
       await attempt([one], left, async () => this.#renameOne(one))
     }
   }

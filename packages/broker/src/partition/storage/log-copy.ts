@@ -106,7 +106,8 @@ export class LogCopy {
     const names = new Set(entries.map(({ name }) => name))
     for (const { name } of disk.list(path)) if (!names.has(name)) await this.#remove(name, options)
     for (const name of names) {
-      await timers.scheduler.pace('background')
+      // Requests wait for the last pass, because the log is closed.
+      await timers.scheduler.pace(options.isLast ? 'requests' : 'background')
       options.signal.throwIfAborted()
       await this.#update(log, { ...options, name })
     }
