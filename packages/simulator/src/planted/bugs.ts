@@ -50,12 +50,12 @@ const TRUNCATE_WITHOUT_OWN_EPOCHS: Edit = {
 
 const PLACEMENT = 'broker/src/cluster/controller/placement.ts'
 const CONNECTION = 'broker/src/network/connection.ts'
-const MAY_START = 'this.#pendingResponses === 0 || apiKey === this.#pipelinedKey'
+const MUST_WAIT = 'this.#pendingResponses > 0 && apiKey !== this.#pipelinedKey'
 
 /** Returns edits that let any request be processed ahead of in-flight requests with this API key. */
 function overtaken(apiKey: number): Edit[] {
   return [
-    { file: CONNECTION, from: MAY_START, to: `${MAY_START} || this.#pipelinedKey === ${apiKey}` },
+    { file: CONNECTION, from: MUST_WAIT, to: `${MUST_WAIT} && this.#pipelinedKey !== ${apiKey}` },
     { file: CONNECTION, from: 'isPipelined: this.#pendingResponses > 0', to: 'isPipelined: false' },
     {
       file: CONNECTION,
