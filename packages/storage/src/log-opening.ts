@@ -99,9 +99,9 @@ export interface OpenedLog {
   /** Whether the log was opened by recovery, so the files that a clean close writes may be missing. */
   readonly isRecovered: boolean
   /** Whether the directory entry of the first segment may not be durable yet. */
-  readonly isUnnamed: boolean
+  readonly isFirstSegmentEntryUnsynced: boolean
   /** Resolves when a background fsync has made that entry durable. Null if none was requested. */
-  readonly named: Promise<void> | null
+  readonly firstSegmentEntrySynced: Promise<void> | null
   /** Whether `partition.metadata` is known to be durable. */
   readonly isOwnerDurable: boolean
 }
@@ -132,8 +132,8 @@ async function resume(options: LogOptions, logFiles: LogFiles, summary: LogSumma
     logStartOffset,
     logEndOffset,
     isRecovered: false,
-    isUnnamed: false,
-    named: null,
+    isFirstSegmentEntryUnsynced: false,
+    firstSegmentEntrySynced: null,
     isOwnerDurable: true,
     producers: isLarge ? await loadProducers(snapshots, logEndOffset, options) : null,
     areProducersStored: summary.hasProducers,
@@ -163,9 +163,9 @@ async function begin(options: LogOptions, logFiles: LogFiles): Promise<OpenedLog
   disk.makeDirectory(directory)
   const segment = Segment.create(logFiles, { baseOffset: logStartOffset, nowMs: clock.wallMs() })
   segment.unload()
-  const named = syncs.syncNamesLater(directory, () => !logFiles.isClosed)
+  const firstSegmentEntrySynced = syncs.syncNamesLater(directory, () => !logFiles.isClosed)
   // The log normally handles a rejection of this promise. The empty handler is needed if the other fsync also fails and no log is created.
-  named.catch(() => {})
+  firstSegmentEntrySynced.catch(() => {})
   await syncParent(options)
   return {
     logFiles,
@@ -173,8 +173,8 @@ async function begin(options: LogOptions, logFiles: LogFiles): Promise<OpenedLog
     logStartOffset,
     logEndOffset: logStartOffset,
     isRecovered: false,
-    isUnnamed: true,
-    named,
+    isFirstSegmentEntryUnsynced: true,
+    firstSegmentEntrySynced,
     isOwnerDurable: false,
     producers: null,
     areProducersStored: false,
@@ -218,7 +218,7 @@ async function recover(
   const known = { producers: producers.count === 0 ? null : producers, areProducersStored: false }
   // A nonzero recovery point implies that `partition.metadata` is durable, because it is fsynced before the first record.
   const isOwnerDurable = options.recoveryPoint > 0 && names.includes(PARTITION_METADATA_NAME)
-  const rest = { isRecovered: true, named: null, isOwnerDurable }
+  const rest = { isRecovered: true, firstSegmentEntrySynced: null, isOwnerDurable }
   return { logFiles, ...recovered, ...known, leaderEpochs, snapshots, ...rest }
 }
 

@@ -413,11 +413,11 @@ for (const path of [`${DIRECTORY}/${'10'.padStart(20, '0')}.log`, `${DIRECTORY}/
 plain('a recovery checkpoint and each callback run once, when the batches before them survive', async (b, w) => {
   const seen: Promise<Survivors>[] = []
   const look = (): void => void seen.push(b.survivors())
-  w.marking = { begin: () => look }
+  w.checkpointer = { begin: () => look }
   w.afterNextRound(look)
   w.afterNextRound(look)
   await b.produce()
-  w.marking = null
+  w.checkpointer = null
   await b.produce()
   assert.deepEqual(
     (await Promise.all(seen)).map(({ flushedOffset }) => flushedOffset),
@@ -426,17 +426,17 @@ plain('a recovery checkpoint and each callback run once, when the batches before
 })
 
 plain('a log that fails during an fsync acknowledges nothing, and writes no recovery checkpoint', async (b, w) => {
-  let isMarked = false
-  w.marking = { begin: () => () => (isMarked = true) }
+  let isCheckpointed = false
+  w.checkpointer = { begin: () => () => (isCheckpointed = true) }
   b.send()
   await b.begin()
   b.fail()
   await b.rest()
-  assert.deepEqual([isMarked, b.acknowledged, w.syncedOffset, w.flushedOffset], [false, 10, 10, 10])
+  assert.deepEqual([isCheckpointed, b.acknowledged, w.syncedOffset, w.flushedOffset], [false, 10, 10, 10])
 })
 
 plain('a recovery checkpoint that cannot begin fails the log', async (b, w) => {
-  w.marking = { begin: () => b.fixture.disk.open('/missing').close }
+  w.checkpointer = { begin: () => b.fixture.disk.open('/missing').close }
   await assert.rejects(b.produce())
   assert.deepEqual([b.failures, b.fsyncs], [['write ENOENT'], 0])
 })

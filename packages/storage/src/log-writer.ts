@@ -50,7 +50,7 @@ export interface LogWriterOptions {
 }
 
 /** Called before each sync round, when all batches are written. The returned function runs after a successful round. */
-interface Marking {
+interface Checkpointer {
   begin(): (() => void) | null
 }
 
@@ -66,7 +66,7 @@ interface PendingRange {
 interface Round {
   /** Null if no caller is waiting for the round. */
   readonly waiting: Deferred<void> | null
-  readonly mark: (() => void) | null
+  readonly writeCheckpoint: (() => void) | null
   /** The offset up to which the round makes the log durable. */
   offset: number
   end: RoundEnd | null
@@ -85,24 +85,28 @@ export class LogWriter implements JournaledLog {
   readonly #pending = new PendingWrites()
   readonly #rounds = new SyncRounds()
   readonly #flushPolicy: FlushPolicy
+  /** The files and directory entries that a power failure could still take back. */
   readonly #unsynced: UnsyncedFiles
   #settings: LogSettings
   // Invariant: flushed ≤ synced ≤ written ≤ log end offset.
+  /** Batches below this offset survive a kill of the process, but not necessarily a power failure. */
   #writtenOffset: number
+  /** Batches below this offset survive a power failure, in a segment or in the journal. */
   #syncedOffset: number
+  /** Batches below this offset are durable in the segments. Deleting the journal entries of later ones could lose them. */
   #flushedOffset: number
   /** Whether `#endTurn` is scheduled, and whether it must then notify the observer of the write. */
   #isTurnScheduled = false
   #isReportDue = false
   /** The segment that was last written to in this event loop iteration, and its size before. */
-  #grown: Segment | null = null
-  #grownFrom = 0
+  #appendedSegment: Segment | null = null
+  #bytesBeforeAppends = 0
   /** The in-flight fsync that `flush` has started, if any. */
   #flushing: Promise<void> | null = null
   /** Whether the owner is removing the log's directory, so that no batch has to become durable. */
   isAbandoned = false
   /** Writes recovery checkpoints. */
-  marking: Marking | null = null
+  checkpointer: Checkpointer | null = null
   /** Null if there is no journal. */
   journaling: JournaledRounds | null = null
 
@@ -355,14 +359,14 @@ export class LogWriter implements JournaledLog {
   }
 
   #paceWriteback(): void {
-    const segment = this.#grown
-    this.#grown = null
-    if (segment?.isOpen && !this.#rounds.isDue) this.#options.writeback?.written(segment, this.#grownFrom)
+    const segment = this.#appendedSegment
+    this.#appendedSegment = null
+    if (segment?.isOpen && !this.#rounds.isDue) this.#options.writeback?.written(segment, this.#bytesBeforeAppends)
   }
 
   #write({ segment, chunk, from, to }: PendingRange): void {
-    if (segment !== this.#grown) this.#grownFrom = segment.writtenBytes
-    this.#grown = segment
+    if (segment !== this.#appendedSegment) this.#bytesBeforeAppends = segment.writtenBytes
+    this.#appendedSegment = segment
     segment.write(chunk.buffer.subarray(from, to))
     chunk.writtenBytes = to
     if (!segment.unsynced) this.#unsynced.addSegment(segment)
@@ -409,18 +413,18 @@ export class LogWriter implements JournaledLog {
   }
 
   #beginRound(): Round {
-    this.#grown = null
+    this.#appendedSegment = null
     const waiting = this.#rounds.takeNext()
     const end = this.journaling?.end() ?? null
-    const round = { waiting, mark: this.#beginMark(), offset: this.#writtenOffset, end, isOwn: false }
+    const round = { waiting, writeCheckpoint: this.#beginCheckpoint(), offset: this.#writtenOffset, end, isOwn: false }
     this.#rounds.begin(round)
     return round
   }
 
-  #beginMark(): (() => void) | null {
-    if (this.#state.failure !== null || this.marking === null) return null
+  #beginCheckpoint(): (() => void) | null {
+    if (this.#state.failure !== null || this.checkpointer === null) return null
     try {
-      return this.marking.begin()
+      return this.checkpointer.begin()
     } catch (error) {
       this.fail('write', error)
       return null
@@ -441,7 +445,7 @@ export class LogWriter implements JournaledLog {
     const after = this.#rounds.takeCallbacks()
     try {
       await this.#unsynced.sync(this.#flushedOffset)
-      if (this.#state.failure === null) for (const run of [round.mark, ...after]) run?.()
+      if (this.#state.failure === null) for (const run of [round.writeCheckpoint, ...after]) run?.()
     } catch (error) {
       this.fail('sync', error)
     }

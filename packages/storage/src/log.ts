@@ -65,6 +65,7 @@ const TAIL_RANGE_BYTES_MIN = 256 * 1024
 
 export class Log {
   readonly directory: string
+  /** Where each leader epoch begins. Without it, a follower could keep records after a failover that the new leader lacks (KIP-101). */
   readonly leaderEpochs: LeaderEpochs
   /** Truncates the log, and removes or replaces its segments. */
   readonly changes: LogChanges
@@ -75,13 +76,23 @@ export class Log {
   readonly #segments: LogSegments
   readonly #reads: SegmentReads
   readonly #writer: LogWriter
-  readonly #marks: RecoveryCheckpointer
+  /** Records how far the log is known to be valid, so that recovery after a crash need not scan the whole active segment. */
+  readonly #checkpointer: RecoveryCheckpointer
+  /** The producers' sequence numbers and open transactions. Without them, a retry after a lost response would be stored twice. */
   readonly #producers: LogProducers
   readonly #tail: Tail
   #settings: LogSettings
-  /** Whether the directory entry of the first segment may not be durable yet. */
-  #isUnnamed: boolean
+  /**
+   * Whether the directory entry of the first segment may not be durable yet. The log must not roll meanwhile: a power failure could keep
+   * only the second segment, and the missing records would look as if retention had deleted them.
+   */
+  #isFirstSegmentEntryUnsynced: boolean
+  /**
+   * The offset of the newest transaction marker. `write.caching` is suspended until it is durable, because a marker that is lost in a power
+   * failure would block `read_committed` consumers indefinitely.
+   */
   #lastMarkerOffset = -1
+  /** Set only by a successful close, so that the next startup does not trust the files of a log that has failed. */
   #summary: LogSummary | null = null
   /** The promise for the clean close, or null if it has not started. */
   #closing: Promise<void> | null = null
@@ -115,14 +126,14 @@ export class Log {
     // Both components share one options object, to save memory in each log.
     const shared = { state, writer, segments, tail, producers, leaderEpochs, logFiles, clock, rule }
     this.changes = new LogChanges(shared)
-    this.#marks = new RecoveryCheckpointer(shared)
-    writer.marking = this.#marks
+    this.#checkpointer = new RecoveryCheckpointer(shared)
+    writer.checkpointer = this.#checkpointer
     this.#tail = tail
     this.#settings = settings
-    this.#isUnnamed = parts.isUnnamed
-    parts.named?.then(
+    this.#isFirstSegmentEntryUnsynced = parts.isFirstSegmentEntryUnsynced
+    parts.firstSegmentEntrySynced?.then(
       () => {
-        this.#isUnnamed = false
+        this.#isFirstSegmentEntryUnsynced = false
       },
       (error) => writer.fail('create', error),
     )
@@ -281,7 +292,7 @@ export class Log {
     }
     const { active } = this.#segments
     // If the indexes cannot hold the batch, the roll cannot be deferred.
-    if (this.#isFullFor(batch, stamp.nowMs) && (this.#mayEndSegment() || !canHold(active, batch))) {
+    if (this.#isFullFor(batch, stamp.nowMs) && (this.#prepareRoll() || !canHold(active, batch))) {
       this.#rollAt(Math.max(this.logEndOffset, batch.lastOffset - RELATIVE_OFFSET_MAX), stamp.nowMs)
     }
     const chunk = this.#tail.chunkFor(bytes)
@@ -338,18 +349,19 @@ export class Log {
    */
   roll(): void {
     this.#state.assertUsable()
-    if (this.#segments.active.bytes > 0 && this.#mayEndSegment() && this.canRoll)
+    if (this.#segments.active.bytes > 0 && this.#prepareRoll() && this.canRoll)
       this.#rollAt(this.logEndOffset, this.#clock.wallMs())
   }
 
   /**
-   * Whether the log may roll. The first segment's directory entry must be durable first, or after a crash the log could appear
+   * Returns whether the log may roll. The first segment's directory entry must be durable first, or after a crash the log could appear
    * to start at the second segment. Until then the first segment grows beyond its configured size. This method requests the fsync.
    */
-  #mayEndSegment(): boolean {
-    if (this.#isUnnamed && this.syncedOffset === this.#segments.all[0]!.baseOffset) this.#writer.startSync()
-    else this.#isUnnamed = false
-    return !this.#isUnnamed
+  #prepareRoll(): boolean {
+    if (this.#isFirstSegmentEntryUnsynced && this.syncedOffset === this.#segments.all[0]!.baseOffset)
+      this.#writer.startSync()
+    else this.#isFirstSegmentEntryUnsynced = false
+    return !this.#isFirstSegmentEntryUnsynced
   }
 
   /** Rolls the active segment. The sealed segment, its indexes and the producer snapshot become durable in the background. */
@@ -563,8 +575,8 @@ export class Log {
     await this.changes.ended()
     if (this.#state.stage !== 'closing') return
     if (!this.isOffline && this.#state.isTouched) await this.#completeFiles()
-    const isLeft = this.isOffline || !this.#segments.removeOverdue()
-    if (!isLeft) this.#summary = this.#summarize()
+    const needsRecovery = this.isOffline || !this.#segments.removeOverdue()
+    if (!needsRecovery) this.#summary = this.#summarize()
     await this.#close()
   }
 
@@ -581,7 +593,7 @@ export class Log {
       await writer.whenSynced()
       // This deletion is not fsynced. Deleted snapshots may reappear after a crash, which is harmless because they are still correct.
       if (isStored) await producers.snapshots.pruneLast((base) => segments.beginsAt(base))
-      this.#marks.writeAtClose()
+      this.#checkpointer.writeAtClose()
     } catch (error) {
       writer.fail('close', error)
     }

@@ -76,7 +76,7 @@ const REPLICATION = {
   ottla_under_min_isr_partitions: gauge(
     'Partitions that this broker leads and whose ISR is below min.insync.replicas. They reject acks=all.',
   ),
-  ottla_opening_partitions: gauge('Replicas whose log is being opened, or waits for its turn.'),
+  ottla_opening_partitions: gauge('Replicas whose log is being opened, or is queued for that.'),
   ottla_leaderless_partitions: gauge('Partitions with a replica on this broker that have no leader.'),
   ottla_partitions_sharing_host: gauge(
     'Partitions that this broker leads and that have several replicas on one host. Always 0 if the whole cluster is on one host.',

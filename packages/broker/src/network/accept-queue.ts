@@ -24,7 +24,7 @@ export class AcceptQueue implements Disposable {
   readonly #options: AcceptQueueOptions
   readonly #waiting: WaitingSocket[] = []
   /** The timer that runs while the connection at the head of `#waiting` is throttled. */
-  #turn: Timer | null = null
+  #delay: Timer | null = null
   readonly #closedLater = new Map<Socket, Timer>()
 
   constructor(options: AcceptQueueOptions) {
@@ -33,7 +33,7 @@ export class AcceptQueue implements Disposable {
 
   arrive(socket: Socket): void {
     const { waitMs, enter, refuse, waitingMax } = this.#options
-    if (this.#turn !== null) {
+    if (this.#delay !== null) {
       if (this.#waiting.length > waitingMax()) return refuse(socket)
       this.#waiting.push(new WaitingSocket(socket))
       return
@@ -56,8 +56,8 @@ export class AcceptQueue implements Disposable {
   }
 
   #admitAfter(ms: number): void {
-    this.#turn = this.#options.timers.after(ms, () => {
-      this.#turn = null
+    this.#delay = this.#options.timers.after(ms, () => {
+      this.#delay = null
       this.#admit(this.#waiting.shift()!)
       while (this.#waiting.length > 0) {
         const nextMs = this.#options.waitMs()
@@ -80,7 +80,7 @@ export class AcceptQueue implements Disposable {
 
   /** Closes all queued connections. */
   [Symbol.dispose](): void {
-    this.#turn?.cancel()
+    this.#delay?.cancel()
     for (const { socket } of this.#waiting.splice(0)) socket.destroy()
     for (const socket of [...this.#closedLater.keys()]) {
       this.#forget(socket)

@@ -69,7 +69,7 @@ interface Exchange {
 }
 
 /** A client's token, and how to frame the response to it. */
-interface Turn {
+interface TokenRequest {
   readonly token: Buffer
   readonly accepted: (step: SaslStep, sessionLifetimeMs: number) => Dispatched
   readonly rejected: (error: SaslError) => Dispatched
@@ -203,7 +203,7 @@ export class SaslAuthenticator {
   }
 
   /** Passes a token to the mechanism. While an asynchronous mechanism works, the connection reads no further request. */
-  #step(client: ClientIdentity, exchange: Exchange, { token, accepted, rejected }: Turn): Dispatched {
+  #step(client: ClientIdentity, exchange: Exchange, { token, accepted, rejected }: TokenRequest): Dispatched {
     const failed = (error: unknown): Dispatched => {
       this.#log(client, exchange, error)
       return this.#reject(error instanceof TransientSaslError ? { reply: null } : rejected(error as SaslError))

@@ -7,7 +7,7 @@
  * not. Instead the broker closes connections whose large responses are still unsent.
  *
  * Invariant: a response is dropped only while older ones fill half of the memory, and newer ones fill the other half. So the oldest
- * responses reach slow clients, however many of them retry, and a client that reads promptly is done before its turn comes. The large
+ * responses reach slow clients, however many of them retry, and a client that reads promptly is done before it would be closed. The large
  * responses exceed the limit by at most two of them.
  */
 import type { MessagePart } from '@ottla/base/sending'

@@ -111,8 +111,11 @@ export class LogOpener implements AsyncDisposable {
   readonly #opening = new Map<string, Opening>()
   /** The logs that could not be opened or have since failed. */
   readonly #offline: OfflineLogs
-  /** Maps the key of each log that failed to open at startup, or was closed by `reopen`, to its leader epoch when it was closed. */
-  readonly #stoppedIn = new Map<string, number>()
+  /**
+   * The leader epoch in which each log failed to open at startup, or was closed by `reopen`. The log must not lead in that epoch again: if
+   * it has lost its last batches, it would write other records at offsets that its followers already have.
+   */
+  readonly #closedInEpoch = new Map<string, number>()
   /** The logs that are offline because they have lost durable records, by key, and whether any records remain. */
   readonly #withLostRecords = new Map<string, { readonly areSomeLeft: boolean }>()
   /** Set while the logs are being opened after an unclean shutdown. */
@@ -120,8 +123,11 @@ export class LogOpener implements AsyncDisposable {
   /** Whether every log in the initial metadata image has been opened or has failed to open. */
   #isStarted = false
   #isStopping = false
-  /** Whether the broker was stopped before all logs were opened. */
-  #isMissingSome = false
+  /**
+   * Whether the broker was stopped before all logs were opened. The shutdown is then not clean, or the next startup would skip the recovery
+   * that those logs may still need.
+   */
+  #hasUnopenedLogs = false
 
   constructor(options: LogOpenerOptions, host: LogOpenerHost) {
     this.#options = options
@@ -135,7 +141,7 @@ export class LogOpener implements AsyncDisposable {
     return this.#offline.count
   }
 
-  /** The number of logs that are being opened, or wait for their turn. */
+  /** The number of logs that are being opened, or are queued for that. */
   get pendingCount(): number {
     return this.#waiting.size + this.#opening.size
   }
@@ -159,13 +165,13 @@ export class LogOpener implements AsyncDisposable {
 
   /** Whether every log of this broker was opened, and none has failed since. */
   get areAllOpen(): boolean {
-    return this.#isStarted && !this.#isMissingSome && this.#offline.count === 0
+    return this.#isStarted && !this.#hasUnopenedLogs && this.#offline.count === 0
   }
 
   /** Queues the log for opening. The caller must then call `openNext`. */
   add(replica: Replica): void {
     const opening = this.#opening.get(nameOf(replica))
-    // If the log is already being opened, it is not queued again: the current attempt, or the subsequent `#addAgain`, applies the latest
+    // If the log is already being opened, it is not queued again: the current attempt, or the subsequent `#requeue`, applies the latest
     // image.
     if (opening === undefined || keyOfReplica(opening.replica) !== keyOfReplica(replica)) {
       this.#waiting.set(keyOfReplica(replica), replica)
@@ -183,7 +189,7 @@ export class LogOpener implements AsyncDisposable {
     this.#isStarted = true
     for (const key of this.offlineKeys()) {
       const replica = this.#host.replicaOf(...topicAndIndexOf(key))
-      if (replica !== null) this.#stoppedIn.set(key, failedEpochOf(replica.image))
+      if (replica !== null) this.#closedInEpoch.set(key, failedEpochOf(replica.image))
     }
     this.#host.missing.started()
   }
@@ -216,7 +222,7 @@ export class LogOpener implements AsyncDisposable {
     const key = keyOf(topic.id, index)
     const wasAwaited = this.#waiting.delete(key) || this.#offline.has(key)
     this.#offline.remove(key)
-    this.#stoppedIn.delete(key)
+    this.#closedInEpoch.delete(key)
     this.#withLostRecords.delete(key)
     this.#host.missing.remove(key)
     return wasAwaited && !this.isOpening(topic, index)
@@ -252,7 +258,7 @@ export class LogOpener implements AsyncDisposable {
    * opened if `close` resolves to null.
    */
   reopen(replica: Replica, close: () => Promise<ClosedReplica | null>): Promise<void> {
-    this.#stoppedIn.set(keyOfReplica(replica), failedEpochOf(replica.image))
+    this.#closedInEpoch.set(keyOfReplica(replica), failedEpochOf(replica.image))
     const done = close().then((closed) => (closed ? this.#openAndContinue(replica, closed) : this.#continue(replica)))
     this.#opening.set(nameOf(replica), { replica, done })
     return done
@@ -264,13 +270,13 @@ export class LogOpener implements AsyncDisposable {
     await this.#options.timers.scheduler.next('requests')
     if (this.#isStarted && this.#options.probes?.buggify('broker.log-opens-slowly'))
       await this.#options.timers.sleep(SLOW_OPENING_MS)
-    await this.#open(replica, beforeMove).catch((error) => this.#notOpened(replica, error))
+    await this.#open(replica, beforeMove).catch((error) => this.#handleOpenFailure(replica, error))
     this.#continue(replica)
   }
 
   #continue(replica: Replica): void {
     this.#opening.delete(nameOf(replica))
-    this.#addAgain(replica)
+    this.#requeue(replica)
     this.#progress?.opened()
     this.openNext()
   }
@@ -279,7 +285,7 @@ export class LogOpener implements AsyncDisposable {
    * Queues the log again if necessary. The replica may have been removed while its log was opening, and then reassigned to this broker
    * while the log was being discarded. In that case `add` did not queue it, because this attempt was still in progress.
    */
-  #addAgain({ topic, image }: Replica): void {
+  #requeue({ topic, image }: Replica): void {
     const key = keyOf(topic.id, image.index)
     const newest = this.#host.replicaOf(topic.id, image.index)
     const isOpen = this.#host.heldAt(topic.id, image.index) !== undefined
@@ -287,7 +293,7 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /** Handles a log that could not be opened. Other partitions are not affected. */
-  #notOpened(replica: Replica, error: unknown): void {
+  #handleOpenFailure(replica: Replica, error: unknown): void {
     const { topic, image } = replica
     if (this.#host.replicaOf(topic.id, image.index) === null) return this.#host.discardUnopened(topic, [image.index])
     this.#offline.failed(keyOfReplica(replica))
@@ -351,9 +357,10 @@ export class LogOpener implements AsyncDisposable {
     const partitionName = { topicName: topic.name, index: image.index }
     const held = heldAt(topic.id, image.index)
     // The log summary from the last clean shutdown is invalid after a failure.
-    const recalled = held === undefined ? partitionDirectories.cleanShutdownSummary(partitionName, topic.id) : null
+    const shutdownSummary =
+      held === undefined ? partitionDirectories.cleanShutdownSummary(partitionName, topic.id) : null
     const directory =
-      recalled?.directory ??
+      shutdownSummary?.directory ??
       (await partitionDirectories.place(partitionName, {
         topicId: topic.id,
         mayStartEmpty: this.#mayReplace(replica),
@@ -374,7 +381,7 @@ export class LogOpener implements AsyncDisposable {
       recoveryPoint: recoveryPoints.get(topic.name, image.index),
       logStartOffset: logStarts.get(topic.name, image.index),
     })
-    const lostSegment = recalled === null ? this.#lostSegmentOf(replica, { path, ...offsets }) : null
+    const lostSegment = shutdownSummary === null ? this.#lostSegmentOf(replica, { path, ...offsets }) : null
     const opening = Partition.open({
       ...partitionName,
       topicId: topic.id,
@@ -384,7 +391,10 @@ export class LogOpener implements AsyncDisposable {
       onOffline: this.#host.onOffline,
       failedEpoch:
         failed?.epochs.failed ??
-        stoppedEpochOf(image, { isStarted: this.#isStarted, stoppedIn: this.#stoppedIn.get(keyOfReplica(replica)) }),
+        stoppedEpochOf(image, {
+          isStarted: this.#isStarted,
+          stoppedIn: this.#closedInEpoch.get(keyOfReplica(replica)),
+        }),
       highWatermark: (failed ?? beforeMove)?.highWatermark ?? highWatermark,
       // A log that was created after the last checkpoint may have been replicated from a compacted log, so any of its tombstones may be
       // missing. Earlier versions did not record this offset, and may have removed tombstones anywhere in the compacted range.
@@ -409,7 +419,7 @@ export class LogOpener implements AsyncDisposable {
         removals: this.#host.removals,
         directory: path,
         settings: settings().log(topic, segmentJitter),
-        remembered: recalled?.summary ?? null,
+        remembered: shutdownSummary?.summary ?? null,
         onChecked: (bytes) => this.#progress?.checked(bytes),
         cleanShutdown,
         isDirectoryDurable: isAsFound,
@@ -428,7 +438,7 @@ export class LogOpener implements AsyncDisposable {
       throw error
     })
     try {
-      if (recalled === null) {
+      if (shutdownSummary === null) {
         this.#assertNoLostRecords(
           replica,
           { partition, directory, segmentJitter },
@@ -497,7 +507,7 @@ export class LogOpener implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.stop()
     this.#offline[Symbol.dispose]()
-    this.#isMissingSome = this.#waiting.size > 0
+    this.#hasUnopenedLogs = this.#waiting.size > 0
     this.#waiting.clear()
     await this.opened()
   }

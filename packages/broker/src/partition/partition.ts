@@ -93,10 +93,14 @@ export class Partition implements FollowedPartition {
   readonly transactions: PartitionTransactions
   readonly logStart: LogStart
   readonly tiering: Tiering
+  /** Keeps a reopened log from leading in its old leader epoch, in which it could reuse offsets that its followers already have. */
   readonly epochs: LeadingEpochs
   readonly waiters = new FetchWaiters()
+  /** Delays producers during a move between disks. An error instead would make those without idempotence write duplicates. */
   readonly batchHold: BatchHold
+  /** Detects a replica that has missed a tombstone which compaction has since removed, and so would resurrect the deleted key. */
   readonly removedTombstones: RemovedTombstones
+  /** Backs up records before a truncation, because they may be the last copy if the leader's disk has lost them. */
   readonly truncatedRecords: Pick<TruncatedRecords, 'save'>
   /** The counters of produced and consumed bytes, and of the requests that carried them, for the metrics and DescribeLoad. */
   readonly traffic = { inBytes: 0, outBytes: 0, requests: 0 }
@@ -104,13 +108,14 @@ export class Partition implements FollowedPartition {
   readonly #logger: Logger
   readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']
   readonly #onOffline: (partition: Partition) => void
-  /** Null for the internal topics, for which the reserve is kept. */
+  /** Rejects producers before the disk is full, so that commits and deletions still work. Null for the internal topics. */
   readonly #reserve: DiskReserve | null
   readonly #highWatermark: HighWatermark
   #image: PartitionImage
   #rules: PartitionRules
-  /** Whether this broker no longer hosts the partition. */
+  /** Whether this broker no longer hosts the partition. `#image` may still name it as the leader, but it must accept no more batches. */
   #isResigned = false
+  /** Whether a write or fsync has failed. Never reset, because a later fsync can succeed although the kernel has dropped the data. */
   #isOffline = false
   /** Whether this replica is in the ISR. Otherwise its high watermark may be arbitrarily old. */
   get isInIsr(): boolean {
@@ -120,8 +125,12 @@ export class Partition implements FollowedPartition {
   #leader: LeaderRole | null = null
   /** The follower role; null while this broker is the leader. */
   #follower: FollowerRole | null = null
+  /** Outlives each follower role, so that the next role does not append while a truncation by the previous one is in progress. */
   readonly #followerWork: FollowerWork = { inFlight: null, recoveredEpoch: null }
-  /** Whether the log was intact when it was opened, and the replica has been in the ISR or the ELR since. */
+  /**
+   * Whether the log was intact when it was opened, and the replica has been in the ISR or the ELR since. Otherwise it may be elected
+   * without some committed records, and its followers must back up what they truncate (follower/lost-records.ts).
+   */
   #isIntact: boolean
 
   static async open(options: PartitionOptions): Promise<Partition> {
@@ -317,7 +326,7 @@ export class Partition implements FollowedPartition {
     // appended from now on.
     this.removedTombstones.logEndsAt(this.log.logEndOffset)
     if (this.#leader === null) this.#leader = this.#newLeader()
-    else this.#leader.beginTerm(this.#image)
+    else this.#leader.beginEpoch(this.#image)
     this.#leader.advance()
   }
 

@@ -68,7 +68,7 @@ interface Work {
   /** The leader epoch in which the manifest was last taken over ahead of a remote writer run. */
   takeoverEpoch: number
   /** The sequence number of the last run that attempted an upload, or 0. */
-  uploadTurn: number
+  lastUploadOrder: number
 }
 
 export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
@@ -96,7 +96,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   #wasOwner = false
   #renewalWarnedMs = Number.NEGATIVE_INFINITY
   #takeovers = 0
-  #uploadTurns = 0
+  #uploadCount = 0
   #isSweeping = false
   #isOver = false
 
@@ -144,7 +144,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
         )
       : null
     const writer = new RemoteWriter(remote)
-    const neverRan = { dueMs: -Infinity, beganMs: -Infinity, leaderEpoch: -1, takeoverEpoch: -1, uploadTurn: 0 }
+    const neverRan = { dueMs: -Infinity, beganMs: -Infinity, leaderEpoch: -1, takeoverEpoch: -1, lastUploadOrder: 0 }
     this.#works.set(partition, { partition, remote, writer, ...neverRan })
     return { remote, diskless }
   }
@@ -211,7 +211,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       if (nowMs >= work.dueMs || work.leaderEpoch !== partition.leaderEpoch) due.push(work)
     }
     // The least recently uploaded partitions run first. In a fixed order, the same partitions would always use up the copy quota.
-    for (const work of due.sort((left, right) => left.uploadTurn - right.uploadTurn)) this.#due.add(work)
+    for (const work of due.sort((left, right) => left.lastUploadOrder - right.lastUploadOrder)) this.#due.add(work)
     this.#beginNext()
     this.#takeOverNext()
     this.#track(this.#shared.sweepIfDue())
@@ -318,7 +318,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
         this.#failed(work, error)
       } finally {
         this.#busy.delete(partition)
-        if (work.remote.traffic.copies.value > copiesBefore) work.uploadTurn = ++this.#uploadTurns
+        if (work.remote.traffic.copies.value > copiesBefore) work.lastUploadOrder = ++this.#uploadCount
         work.dueMs = this.#options.clock.monotonicMs() + waitMs
         this.working.add(-1)
         if (waitMs === 0) this.#due.add(work)

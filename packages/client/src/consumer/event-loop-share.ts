@@ -24,6 +24,8 @@ const RECORDS_MAX = 64
 export interface Renewals {
   /** Whether a renewal is overdue because the process was stalled. Called with the monotonic time before each record. */
   isBehind(nowMs: number): boolean
+  /** Reads the clock after a wait, so that a session that has expired meanwhile admits no further record. */
+  check?(): void
   /** Sends the renewals that are due, and waits a limited time for their responses. Never rejects. */
   catchUp(): Promise<void>
 }
@@ -132,10 +134,8 @@ export class EventLoopShare {
       await nextTurn(timers)
       await nextTurn(timers)
       await timers.sleep(0)
-      const nowMs = clock.monotonicMs()
-      // The lease judges the next record by this reading.
-      this.#renewals?.isBehind(nowMs)
-      if (nowMs - sinceMs < STALLED_MS) return
+      this.#renewals?.check?.()
+      if (clock.monotonicMs() - sinceMs < STALLED_MS) return
     }
   }
 

@@ -10,6 +10,7 @@ function shareOf({ hasRenewals = true } = {}) {
   const state = { isBehind: false, readMs: -1, events: [] as string[] }
   const renewals = {
     isBehind: (nowMs: number) => Object.assign(state, { readMs: nowMs }).isBehind,
+    check: () => void Object.assign(state, { readMs: time.monotonicMs() }),
     catchUp: async (): Promise<void> => {
       await time.sleep(5)
       state.isBehind = false

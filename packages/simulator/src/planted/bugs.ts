@@ -191,8 +191,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
       {
         file: REPLICAS,
-        from: 'own.syncedOffset < this.#epochStartOffset ? own.syncedOffset : countedEnd(own)',
-        to: 'countedEnd(own)',
+        from: 'own.syncedOffset < this.#epochStartOffset ? own.syncedOffset : localCommitBound(own)',
+        to: 'localCommitBound(own)',
       },
     ],
   },
@@ -244,8 +244,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: REPLICAS,
-        from: 'const isThere = follower.syncedOffset >= Math.max(leader.highWatermark, this.#epochStartOffset)',
-        to: 'const isThere = follower.syncedOffset >= leader.highWatermark - 3',
+        from: 'const hasCaughtUp = follower.syncedOffset >= Math.max(leader.highWatermark, this.#epochStartOffset)',
+        to: 'const hasCaughtUp = follower.syncedOffset >= leader.highWatermark - 3',
       },
     ],
   },

@@ -92,7 +92,7 @@ export interface RecoveryOptions {
 /** The first segment to scan, and the recovery checkpoint at which its scan begins. Without a checkpoint the whole segment is scanned. */
 interface ScanStart {
   readonly first: number
-  readonly mark: RecoveryCheckpoint | null
+  readonly checkpoint: RecoveryCheckpoint | null
 }
 
 /** The result of scanning one segment. If the scan has found a corrupt header, it has changed no file, and must be repeated. */
@@ -111,7 +111,7 @@ export interface RecoveredLog {
   readonly logStartOffset: number
   readonly logEndOffset: number
   /** Whether the log is empty, and its segment's directory entry may not be durable before the first sync round. */
-  readonly isUnnamed: boolean
+  readonly isFirstSegmentEntryUnsynced: boolean
 }
 
 export async function recoverLog(options: RecoveryOptions, derived: DerivedState): Promise<RecoveredLog> {
@@ -166,10 +166,10 @@ class Recovery {
     if (!this.#options.retainsEarlierEpochs) this.#derived.leaderEpochs.truncateFromStart(this.#startOffset())
     const isRenamed = await this.#saveEpochs()
     const areSame = !areSomeRemoved && !isRenamed && !this.#hasUnsyncedChanges
-    const areDurable = areSame && this.#areNamesDurable(logEndOffset)
-    const isUnnamed = areSame && !areDurable && this.#isRecreatable(logEndOffset)
-    if (!areDurable && !isUnnamed) await logFiles.syncNames()
-    return { segments: this.#segments, logStartOffset: this.#startOffset(), logEndOffset, isUnnamed }
+    const areDurable = areSame && this.#isDirectorySynced(logEndOffset)
+    const isFirstSegmentEntryUnsynced = areSame && !areDurable && this.#isRecreatable(logEndOffset)
+    if (!areDurable && !isFirstSegmentEntryUnsynced) await logFiles.syncNames()
+    return { segments: this.#segments, logStartOffset: this.#startOffset(), logEndOffset, isFirstSegmentEntryUnsynced }
   }
 
   /** Whether the log has several segments and the first one contains no live records. */
@@ -185,7 +185,7 @@ class Recovery {
   }
 
   /** Whether the directory needs no fsync. A segment's directory entry is durable before the recovery point passes its base offset. */
-  #areNamesDurable(logEndOffset: number): boolean {
+  #isDirectorySynced(logEndOffset: number): boolean {
     // A power failure could restore a segment that the previous process deleted, and with it an earlier log start offset.
     if (this.#options.wasInterrupted) return false
     // A process may exit before it has fsynced the directory entry of a new log's only segment.
@@ -242,34 +242,35 @@ class Recovery {
     const { cleanShutdown, logFiles, logger } = this.#options
     const holding = this.#segments.findLastIndex((segment) => segment.baseOffset < this.#recoveryPoint)
     const first = cleanShutdown ? this.#segments.length - 1 : Math.max(0, holding)
-    const mark = readRecoveryCheckpoint(logFiles)
-    if (mark === null || mark.baseOffset < this.#segments[first]!.baseOffset) return { first, mark: null }
-    if (!cleanShutdown && (await this.#loadIfValid(mark))) {
-      this.#recoveryPoint = Math.max(this.#recoveryPoint, mark.offset)
+    const checkpoint = readRecoveryCheckpoint(logFiles)
+    if (checkpoint === null || checkpoint.baseOffset < this.#segments[first]!.baseOffset)
+      return { first, checkpoint: null }
+    if (!cleanShutdown && (await this.#loadIfValid(checkpoint))) {
+      this.#recoveryPoint = Math.max(this.#recoveryPoint, checkpoint.offset)
       logger.debug('Recovering a log from its recovery checkpoint', {
         event: 'log.recovering-from-checkpoint',
         ...this.#fields(),
-        offset: mark.offset,
+        offset: checkpoint.offset,
       })
-      return { first: this.#segments.findIndex(({ baseOffset }) => baseOffset === mark.baseOffset), mark }
+      return { first: this.#segments.findIndex(({ baseOffset }) => baseOffset === checkpoint.baseOffset), checkpoint }
     }
     // Remove the checkpoint, because the indexes that it describes are about to be rebuilt.
     removeRecoveryCheckpoint(logFiles)
     await logFiles.syncNames()
-    return { first, mark: null }
+    return { first, checkpoint: null }
   }
 
   /**
    * Whether the checkpoint is valid. If so, loads the producer state as of the checkpoint's offset. A log without a recovery point is
    * scanned completely.
    */
-  async #loadIfValid(mark: RecoveryCheckpoint): Promise<boolean> {
+  async #loadIfValid(checkpoint: RecoveryCheckpoint): Promise<boolean> {
     const { producers, snapshots, leaderEpochs } = this.#derived
-    const segment = this.#segments.find(({ baseOffset }) => baseOffset === mark.baseOffset)
+    const segment = this.#segments.find(({ baseOffset }) => baseOffset === checkpoint.baseOffset)
     if (segment === undefined || this.#recoveryPoint === 0 || leaderEpochs.isLost) return false
-    if (!(await isCheckpointOf(segment, this.#options.logFiles, mark))) return false
+    if (!(await isCheckpointOf(segment, this.#options.logFiles, checkpoint))) return false
     producers.clear()
-    return !mark.hasProducers || (await snapshots.load(producers, mark.offset)) === mark.offset
+    return !checkpoint.hasProducers || (await snapshots.load(producers, checkpoint.offset)) === checkpoint.offset
   }
 
   /** Returns the log end offset after a clean close, or null if the active segment shows that the close was not clean. */
@@ -313,10 +314,10 @@ class Recovery {
     return Math.max(this.#recoveryPoint, recoveryPoint, compactedOffset)
   }
 
-  async #scanFrom({ first, mark }: ScanStart): Promise<number> {
+  async #scanFrom({ first, checkpoint }: ScanStart): Promise<number> {
     const { producers, snapshots, leaderEpochs } = this.#derived
-    let logEndOffset = mark?.offset ?? this.#segments[first]!.baseOffset
-    if (mark === null) {
+    let logEndOffset = checkpoint?.offset ?? this.#segments[first]!.baseOffset
+    if (checkpoint === null) {
       const storedAt = await snapshots.load(producers, logEndOffset)
       await this.#replay(storedAt ?? 0, first)
       const isStored = storedAt === logEndOffset && (logEndOffset < this.#recoveryPoint || this.#wasEmptied())
@@ -332,7 +333,7 @@ class Recovery {
         break
       }
       if (index > first) await this.#storeProducers(segment.baseOffset)
-      const scanned = await this.#scan(segment, index === first ? mark : null)
+      const scanned = await this.#scan(segment, index === first ? checkpoint : null)
       if (scanned === 'corrupt header') return this.#scanWithoutCheckpoint(first)
       logEndOffset = scanned.endOffset
       isWhole = scanned.isWhole
@@ -375,24 +376,24 @@ class Recovery {
   #scanWithoutCheckpoint(first: number): Promise<number> {
     removeRecoveryCheckpoint(this.#options.logFiles)
     this.#hasUnsyncedChanges = true
-    return this.#scanFrom({ first, mark: null })
+    return this.#scanFrom({ first, checkpoint: null })
   }
 
   /** Rebuilds the segment's indexes from its batches, starting at the checkpoint, and truncates the file after the last valid batch. */
-  async #scan(segment: Segment, mark: RecoveryCheckpoint | null): Promise<Scanned> {
+  async #scan(segment: Segment, checkpoint: RecoveryCheckpoint | null): Promise<Scanned> {
     const { indexIntervalBytes, nowMs, hasChecksums } = this.#options
     const fileBytes = segment.bytes
-    const headers = await this.#headerCheckOf(segment, mark)
+    const headers = await this.#headerCheckOf(segment, checkpoint)
     const corruptFrom = this.#corruptFrom.get(segment) ?? Infinity
     let foundCorrupt: number | null = null
-    if (mark === null) segment.beginIndexes()
-    else segment.resumeIndexes(mark.indexes, { areFilesSynced: false })
+    if (checkpoint === null) segment.beginIndexes()
+    else segment.resumeIndexes(checkpoint.indexes, { areFilesSynced: false })
     // Activate the segment, because OpenSegments may have to unload it before it is sealed.
     segment.activate()
-    const from = mark?.position ?? 0
+    const from = checkpoint?.position ?? 0
     segment.bytes = from
     segment.checkpointedBytes = from
-    let endOffset = mark?.offset ?? segment.baseOffset
+    let endOffset = checkpoint?.offset ?? segment.baseOffset
     const aborted: AbortedTransaction[] = []
     const range = { from, to: fileBytes, depth: 'whole' } as const
     const checkedOffset = this.#options.isReplicated === true ? 0 : this.#recoveryPoint
@@ -425,17 +426,17 @@ class Recovery {
     if (position < fileBytes) this.#hasUnsyncedChanges = true
     this.#options.onChecked?.(fileBytes - from)
     segment.endAt(position)
-    await this.#restoreAborted(segment, { from: mark?.offset ?? segment.baseOffset, aborted })
+    await this.#restoreAborted(segment, { from: checkpoint?.offset ?? segment.baseOffset, aborted })
     return { endOffset, isWhole: position === fileBytes }
   }
 
-  async #headerCheckOf(segment: Segment, mark: RecoveryCheckpoint | null): Promise<CorruptHeaders> {
+  async #headerCheckOf(segment: Segment, checkpoint: RecoveryCheckpoint | null): Promise<CorruptHeaders> {
     // Discard the checksums of an earlier scan.
     segment.takeChecksums()
     return new CorruptHeaders({
       stored: await segment.storedChecksums(),
       expected: this.#expected,
-      endOffset: mark?.offset ?? segment.baseOffset,
+      endOffset: checkpoint?.offset ?? segment.baseOffset,
       durableOffset: this.#durableOffset,
     })
   }

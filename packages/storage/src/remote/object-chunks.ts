@@ -171,7 +171,7 @@ export class ObjectChunks {
   }
 
   async #get(key: string, range: Omit<ObjectRange, 'signal'>): Promise<Buffer> {
-    await this.#turn()
+    await this.#acquireReadPermit()
     try {
       this.requests.add(1)
       const { content } = await this.#options.store.get(key, range)
@@ -188,14 +188,14 @@ export class ObjectChunks {
     }
   }
 
-  async #turn(): Promise<void> {
+  async #acquireReadPermit(): Promise<void> {
     if (this.#reading < Math.min(this.#options.readsMax(), this.#chunksMax)) {
       this.#reading++
       return
     }
-    const turn = deferred<void>()
-    this.#waiting.push(turn)
-    await turn.promise
+    const permit = deferred<void>()
+    this.#waiting.push(permit)
+    await permit.promise
   }
 
   /** Evicts the least recently used chunks. Readers that are waiting for them still receive them. */

@@ -84,7 +84,7 @@ export class ProcessingLoop {
   #failure: { readonly error: unknown } | null = null
   #pendingBytesMax = PENDING_BYTES_MAX
   #savedMs: number
-  /** The task with which a round begins. It moves past a task that has blocked the event loop, so that the others get their turn. */
+  /** The task with which a round begins. It moves past a task that has blocked the event loop, so that the others can run. */
   #firstTask = 0
 
   constructor(context: InstanceContext, host: LoopHost) {

@@ -125,7 +125,7 @@ export class FollowerRole implements FollowingLog {
     const wasEmpty = restarts || log.logStartOffset === log.logEndOffset
     if (!wasEmpty && this.#hasHigherCleanOffsetThan(leader))
       return this.#runExclusive(() => this.#lowerCleanOffset(leader.cleanOffset!))
-    if (restarts) await this.#beginWith(records)
+    if (restarts) await this.#restartLogWith(records)
     else for (const buffer of records) this.#appendAll(buffer)
     if (records.length > 0) probes?.reach('follower.appended')
     if (wasEmpty && records.length > 0) this.#beginCopy(leader)
@@ -207,26 +207,26 @@ export class FollowerRole implements FollowingLog {
   resetTo({ startOffset, partitionStartOffset = null, endOffset, recoveredEpoch = -1 }: LeaderRange): Promise<void> {
     return this.#runExclusive(async () => {
       const { log, leaderEpoch } = this.#host
-      const isForeign = log.leaderEpochs.latestEpoch > leaderEpoch
-      if (!isForeign && log.logEndOffset > endOffset && endOffset >= log.logStartOffset) {
+      const hasNewerEpochThanLeader = log.leaderEpochs.latestEpoch > leaderEpoch
+      if (!hasNewerEpochThanLeader && log.logEndOffset > endOffset && endOffset >= log.logStartOffset) {
         return this.#truncate({ offset: endOffset, recoveredEpoch })
       }
       // Records need a backup only if the leader lacks them. Otherwise the leader has deleted or compacted them, or will send them again.
-      const isLacked = isForeign || log.logEndOffset > endOffset
-      const whole = { offset: log.logStartOffset, recoveredEpoch: isForeign ? Infinity : recoveredEpoch }
-      if (isLacked) await this.#saveLost(whole)
+      const isMissingOnLeader = hasNewerEpochThanLeader || log.logEndOffset > endOffset
+      const whole = { offset: log.logStartOffset, recoveredEpoch: hasNewerEpochThanLeader ? Infinity : recoveredEpoch }
+      if (isMissingOnLeader) await this.#backUpLostRecords(whole)
       if (!this.#host.follows(this)) return
       this.#logRestart(
-        isForeign
+        hasNewerEpochThanLeader
           ? "A replica's files were copied from another cluster, and contain records that the leader does not have. Discarding them and replicating from the leader. To import a log, copy it to a partition with a single replica"
           : "A replica cannot resume replication at its log end offset; truncating the log and fetching from the leader's log start offset. No action is needed",
-        { offset: startOffset, level: isLacked ? 'warn' : 'info' },
+        { offset: startOffset, level: isMissingOnLeader ? 'warn' : 'info' },
       )
       // A start offset above the leader's may predate an unclean election.
       const { storage } = this.#host
       const startsAfterLeader = !storage.isStartUnknown && storage.startOffset > (partitionStartOffset ?? Infinity)
-      if (startsAfterLeader) return this.#beginAsNewReplica()
-      await this.#beginAt(startOffset, { needsHistory: (partitionStartOffset ?? startOffset) < startOffset })
+      if (startsAfterLeader) return this.#restartAsNewReplica()
+      await this.#restartLogAt(startOffset, { needsHistory: (partitionStartOffset ?? startOffset) < startOffset })
       if (partitionStartOffset === null || !this.#host.follows(this)) return
       // Adopt the partition's start offset now: this replica may be elected before its next fetch returns, and its storage may still have
       // deleted records. The leader's start offset may have advanced past `startOffset` since the ListOffsets request. The adopted offset
@@ -261,10 +261,10 @@ export class FollowerRole implements FollowingLog {
     return batchBaseOffset(records, 0) < logEndOffset && batchLastOffset(records, 0) >= logEndOffset
   }
 
-  async #beginWith(records: readonly Buffer[]): Promise<void> {
+  async #restartLogWith(records: readonly Buffer[]): Promise<void> {
     // The fetcher reuses the memory of the records as soon as the call has returned.
     const copied = records.map((buffer) => Buffer.from(buffer))
-    await this.#runExclusive(() => this.#beginAt(batchBaseOffset(copied[0]!, 0)))
+    await this.#runExclusive(() => this.#restartLogAt(batchBaseOffset(copied[0]!, 0)))
     // The replica may now be the leader, or follow another leader, in which case these records are discarded.
     if (!this.#host.follows(this)) return
     for (const buffer of copied) this.#appendAll(buffer)
@@ -274,7 +274,7 @@ export class FollowerRole implements FollowingLog {
    * Resets the log to start at `offset`. If the partition has earlier records, the log starts where their history ends, which may be
    * slightly after `offset`.
    */
-  async #beginAt(offset: number, { needsHistory = false } = {}): Promise<void> {
+  async #restartLogAt(offset: number, { needsHistory = false } = {}): Promise<void> {
     const pendingHistory = this.#host.storage.historyBelow(offset)
     const history = pendingHistory && (await pendingHistory)
     if (pendingHistory !== null && !this.#host.follows(this)) return
@@ -294,15 +294,15 @@ export class FollowerRole implements FollowingLog {
    * Discards the log together with a start offset that is kept apart from it, so that the next fetch obtains both from the leader. A log
    * that restarted at a higher offset could keep a stale start offset, or skip records that only the leader's log has.
    */
-  #beginAsNewReplica(): Promise<void> {
-    return this.#beginAt(0)
+  #restartAsNewReplica(): Promise<void> {
+    return this.#restartLogAt(0)
   }
 
   /**
    * Backs up possibly committed records before a truncation. Returns null if there is nothing to back up. The partition's role may change
    * while the returned promise is pending.
    */
-  #saveLost(truncation: Truncation): Promise<void> | null {
+  #backUpLostRecords(truncation: Truncation): Promise<void> | null {
     const reason = lossOf(this.#host, truncation)
     const isWanted = (): boolean => this.#host.follows(this)
     return reason && saveLostRecords(this.#host, { offset: truncation.offset, reason, isWanted })
@@ -311,16 +311,16 @@ export class FollowerRole implements FollowingLog {
   async #truncate(truncation: Truncation, { leaderStartOffset = 0 } = {}): Promise<void> {
     const { log } = this.#host
     const target = truncation.offset
-    const saving = this.#saveLost(truncation)
+    const saving = this.#backUpLostRecords(truncation)
     if (saving !== null) await saving
     if (!this.#host.follows(this)) return
     const { extendsBelowLog } = this.#host.storage
     // Retention has deleted all records that both logs share. Truncating only to the log start offset would leave a gap below it, so the
     // log is reset.
-    if (target < log.logStartOffset) return extendsBelowLog ? this.#beginAsNewReplica() : this.#beginAt(target)
+    if (target < log.logStartOffset) return extendsBelowLog ? this.#restartAsNewReplica() : this.#restartLogAt(target)
     // The leader has no epochs below its start offset, so the logs may diverge earlier. The producer state of such records could hold a
     // transaction that never ends.
-    if (target > 0 && target <= leaderStartOffset && !extendsBelowLog) return this.#beginAt(target)
+    if (target > 0 && target <= leaderStartOffset && !extendsBelowLog) return this.#restartLogAt(target)
     this.#host.probes?.reach('follower.truncating')
     await log.changes.truncateTo(target)
     this.#host.truncated()

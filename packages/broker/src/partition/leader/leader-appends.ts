@@ -93,6 +93,7 @@ interface LeaderAppendsOptions {
 const IS_MIRROR = 'The topic is a mirror of another cluster and read-only until it is promoted (ottla link promote)'
 
 export class LeaderAppends {
+  /** Keeps a delayed batch from reopening a transaction that has ended, which would block `read_committed` consumers (KIP-890). */
   readonly guards: TransactionGuards
   readonly #leader: AppendingLeader
   readonly #partition: AppendingPartition

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { countedEnd, type KnownBrokers, LeaderEpochState } from './leader-epoch-state.ts'
+import { type KnownBrokers, LeaderEpochState, localCommitBound } from './leader-epoch-state.ts'
 
 const LEADER = 1
 const set = (isr: readonly number[], partitionEpoch = 0) => ({ replicas: [1, 2, 3], isr, partitionEpoch })
@@ -35,7 +35,7 @@ test('commits acks=0 and acks=1 batches once written, unless they follow an unsy
     [12, 10, 20, 12],
   ]
   for (const [writtenOffset, syncedOffset, firstUnsyncedAcksAll, expected] of rows) {
-    assert.equal(countedEnd({ writtenOffset, syncedOffset, firstUnsyncedAcksAll }), expected)
+    assert.equal(localCommitBound({ writtenOffset, syncedOffset, firstUnsyncedAcksAll }), expected)
   }
 })
 

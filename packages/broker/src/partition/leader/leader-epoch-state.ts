@@ -84,7 +84,9 @@ export interface LeaderEpochStateOptions {
 interface Follower {
   /** −1 if the follower has not fetched in this leader epoch. */
   syncedOffset: number
+  /** A follower joins the ISR only with the leader's log start offset, or deleted records would reappear if it were elected. */
   logStartOffset: number
+  /** Identifies the process that has fetched, so that its progress is not credited to a successor with an empty disk (KIP-903). */
   brokerEpoch: number
   /** When the follower was last caught up, according to the fetches that listed the partition. */
   caughtUpMs: number
@@ -97,7 +99,7 @@ interface Follower {
   /** The leader's log end offset at the follower's last fetch; Infinity before the first valid fetch. */
   lastLeaderEndOffset: number
   /** When the follower last made progress. */
-  movedMs: number
+  progressedMs: number
 }
 
 /** The inputs that determine whether a follower is about to join the ISR. `lagMaxMs` is `replica.lag.time.max.ms`. */
@@ -127,11 +129,19 @@ const NO_FOLLOWERS: ReadonlyMap<number, Follower> = new Map()
 
 export class LeaderEpochState {
   readonly #localId: number
+  /** Part of each proposal, so that the controller does not admit a broker that has since restarted with an empty disk (KIP-903). */
   readonly #localBrokerEpoch: number
+  /**
+   * A follower must reach this offset to join the ISR. A new leader's high watermark can lag behind its predecessor's, so a follower that
+   * has reached only the high watermark may lack committed records.
+   */
   readonly #epochStartOffset: number
   #followers: ReadonlyMap<number, Follower> = NO_FOLLOWERS
   #set: ReplicaSet
-  /** The pending proposal, if any. */
+  /**
+   * The pending ISR change, if any. The high watermark waits for its members too, because the controller may already have accepted it, and
+   * could then elect a new member that lacks acknowledged records.
+   */
   #proposal: IsrProposal | null = null
 
   constructor(set: ReplicaSet, options: LeaderEpochStateOptions) {
@@ -205,7 +215,7 @@ export class LeaderEpochState {
     follower.brokerEpoch = fetch.brokerEpoch
     follower.lastFetchMs = fetch.nowMs
     follower.lastLeaderEndOffset = fetch.leaderEndOffset
-    if (isMoved) follower.movedMs = fetch.nowMs
+    if (isMoved) follower.progressedMs = fetch.nowMs
     return isMoved ? 'moved' : 'as before'
   }
 
@@ -281,7 +291,7 @@ export class LeaderEpochState {
     if (this.isUnderMinIsr(minInSyncReplicas)) return -1
     assert(own.syncedOffset <= own.writtenOffset, 'The fsynced offset must not exceed the written offset')
     // The `acks` of batches from an earlier leader epoch are unknown.
-    let end = own.syncedOffset < this.#epochStartOffset ? own.syncedOffset : countedEnd(own)
+    let end = own.syncedOffset < this.#epochStartOffset ? own.syncedOffset : localCommitBound(own)
     for (const id of this.#set.isr) end = Math.min(end, this.#confirmedEndOf(id))
     for (const { id } of this.#proposal?.isr ?? []) end = Math.min(end, this.#confirmedEndOf(id))
     return end
@@ -324,8 +334,8 @@ export class LeaderEpochState {
 
   /** Whether any out-of-sync follower has made progress recently. */
   isAnyCatchingUp(nowMs: number, pauseMsMax = CATCH_UP_PAUSE_MS_MAX): boolean {
-    for (const [id, { movedMs }] of this.#followers) {
-      if (nowMs - movedMs < pauseMsMax && !this.#set.isr.includes(id)) return true
+    for (const [id, { progressedMs }] of this.#followers) {
+      if (nowMs - progressedMs < pauseMsMax && !this.#set.isr.includes(id)) return true
     }
     return false
   }
@@ -343,8 +353,8 @@ export class LeaderEpochState {
     const follower = this.#followers.get(replicaId)
     if (follower === undefined || this.#proposal !== null || this.#set.isr.includes(replicaId)) return false
     if (follower.logStartOffset < leader.logStartOffset) return false
-    const isThere = follower.syncedOffset >= Math.max(leader.highWatermark, this.#epochStartOffset)
-    return isThere && brokers.eligibleEpoch(replicaId) === follower.brokerEpoch
+    const hasCaughtUp = follower.syncedOffset >= Math.max(leader.highWatermark, this.#epochStartOffset)
+    return hasCaughtUp && brokers.eligibleEpoch(replicaId) === follower.brokerEpoch
   }
 
   /** Proposes expanding the ISR with this replica. */
@@ -358,8 +368,8 @@ export class LeaderEpochState {
    */
   proposeWithoutLagging(options: { leaderEndOffset: number; nowMs: number; lagMaxMs: number }): IsrProposal | null {
     if (this.#proposal !== null) return null
-    const inTime = this.#set.isr.filter((id) => id === this.#localId || !this.#isLagging(id, options))
-    return inTime.length === this.#set.isr.length ? null : this.#propose(inTime)
+    const notLagging = this.#set.isr.filter((id) => id === this.#localId || !this.#isLagging(id, options))
+    return notLagging.length === this.#set.isr.length ? null : this.#propose(notLagging)
   }
 
   /** Whether the proposal is still pending. */
@@ -386,7 +396,7 @@ export class LeaderEpochState {
     return id === this.#localId ? this.#localBrokerEpoch : (this.#followers.get(id)?.brokerEpoch ?? -1)
   }
 
-  /** Returns the offset that a replica has confirmed. The leader's own offset is limited separately, by `countedEnd`. */
+  /** Returns the offset that a replica has confirmed. The leader's own offset is limited separately, by `localCommitBound`. */
   #confirmedEndOf(id: number): number {
     return id === this.#localId ? Number.POSITIVE_INFINITY : (this.#followers.get(id)?.syncedOffset ?? -1)
   }
@@ -431,7 +441,7 @@ export class LeaderEpochState {
 }
 
 /** Returns the leader's local bound on the high watermark: the offset below which all batches are as durable as their `acks` require. */
-export function countedEnd({ writtenOffset, syncedOffset, firstUnsyncedAcksAll }: LeaderProgress): number {
+export function localCommitBound({ writtenOffset, syncedOffset, firstUnsyncedAcksAll }: LeaderProgress): number {
   return Math.max(syncedOffset, Math.min(writtenOffset, firstUnsyncedAcksAll))
 }
 
@@ -460,5 +470,5 @@ function forgetCatchUp(follower: Follower | undefined): void {
 function freshFollower(nowMs: number): Follower {
   const fresh = { syncedOffset: -1, logStartOffset: -1, brokerEpoch: -1, caughtUpMs: nowMs, lastFetchMs: nowMs }
   const unseen = { reachedEndMs: Number.NEGATIVE_INFINITY, lastLeaderEndOffset: Number.POSITIVE_INFINITY }
-  return { ...fresh, ...unseen, sentAfterMs: Number.NEGATIVE_INFINITY, claim: undefined, movedMs: nowMs }
+  return { ...fresh, ...unseen, sentAfterMs: Number.NEGATIVE_INFINITY, claim: undefined, progressedMs: nowMs }
 }

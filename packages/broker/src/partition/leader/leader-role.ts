@@ -65,6 +65,7 @@ const TIMED_OUT = errorWithoutStack('REQUEST_TIMED_OUT')
 
 export class LeaderRole {
   readonly appends: LeaderAppends
+  /** Lets pending batches commit before a planned change of leader, so that producers do not retry and duplicate them. */
   readonly transferHold: TransferHold
   readonly #partition: LedPartition
   readonly #ports: LeaderPorts
@@ -73,11 +74,13 @@ export class LeaderRole {
   readonly #acknowledgements: Acknowledgements
   #image: PartitionImage
   #rules: LeaderRules
-  #term: LeaderEpochState
-  /** Created on first use. */
+  /** Replaced in each leader epoch, because the followers may have truncated the records that they had confirmed in an earlier one. */
+  #epochState: LeaderEpochState
+  /** Keeps a leader that was deposed without knowing it from returning stale offsets. Created on first use. */
   #confirmations: LeadershipConfirmations | null = null
   /** Whether this broker no longer hosts the partition. */
   #isResigned = false
+  /** Whether another broker has become the leader. A late fsync or fetch must then not commit records that the new leader may lack. */
   #isOver = false
   /** The log end offset for which the followers' fetches were last woken. */
   #announcedOffset = -1
@@ -93,20 +96,20 @@ export class LeaderRole {
     this.#acknowledgements = new Acknowledgements({ log: partition.log, clock: ports.clock, timers: ports.timers })
     this.#image = partition.image
     this.#rules = partition.rules
-    this.#term = this.#newTerm()
+    this.#epochState = this.#newEpochState()
   }
 
   /**
    * Called when this broker remains the leader in a new epoch, or the log was truncated after the election. The caller must call `advance`
    * next.
    */
-  beginTerm(image: PartitionImage): void {
+  beginEpoch(image: PartitionImage): void {
     assert(!this.#isOver, 'Cannot begin a leader epoch because this broker is no longer the leader')
     this.#image = image
-    this.#term = this.#newTerm()
+    this.#epochState = this.#newEpochState()
   }
 
-  #newTerm(): LeaderEpochState {
+  #newEpochState(): LeaderEpochState {
     const log = this.#log
     // A mirror assigns no leader epoch, because its batches retain their lower epochs from the source cluster.
     if (!this.#rules.isMirror) log.leaderEpochs.assign(this.#image.leaderEpoch, log.logEndOffset)
@@ -124,7 +127,7 @@ export class LeaderRole {
   /** Applies a new image with the same leader epoch. */
   update(image: PartitionImage): void {
     this.#image = image
-    this.#term.update(image, this.#ports.clock.monotonicMs())
+    this.#epochState.update(image, this.#ports.clock.monotonicMs())
     this.advance()
   }
 
@@ -138,7 +141,7 @@ export class LeaderRole {
 
   /** Whether the controller may have elected a follower as the new leader, because this broker's session has expired. */
   get mayHaveNewLeader(): boolean {
-    return !this.#term.isAlone && this.#ports.session.isExpired
+    return !this.#epochState.isAlone && this.#ports.session.isExpired
   }
 
   /**
@@ -146,7 +149,7 @@ export class LeaderRole {
    * they discover a new leader, so in this state the broker forces clients to refresh their metadata.
    */
   get isAbandoned(): boolean {
-    return this.mayHaveNewLeader && !this.#term.isFollowed(this.#ports.clock.monotonicMs())
+    return this.mayHaveNewLeader && !this.#epochState.isFollowed(this.#ports.clock.monotonicMs())
   }
 
   /**
@@ -161,13 +164,13 @@ export class LeaderRole {
 
   /** Whether this leader holds its lease, which rules out a failover to another replica. */
   get hasLease(): boolean {
-    return this.#term.isAlone || this.#ports.session.isLive
+    return this.#epochState.isAlone || this.#ports.session.isLive
   }
 
   /** Whether it is already proven that no other broker had taken over by the given monotonic time (leadership-confirmations.ts). */
   wasLeaderAt(ms: number): boolean {
     if (this.#isOver || this.#isResigned) return false
-    return this.#term.followersConfirmSince(ms) || this.#ports.imageFreshness.currentAtMs >= ms
+    return this.#epochState.followersConfirmSince(ms) || this.#ports.imageFreshness.currentAtMs >= ms
   }
 
   /** Calls `done` with true as soon as `wasLeaderAt(ms)` is true, possibly synchronously, or with false on a timeout or a leader change. */
@@ -192,27 +195,27 @@ export class LeaderRole {
   /** In-sync followers that have not fetched for a second, while uncommitted records exist. */
   get unresponsiveFollowers(): readonly number[] {
     if (this.#highWatermark.offset === this.#log.logEndOffset) return []
-    return this.#term.unresponsiveFollowers(this.#ports.clock.monotonicMs())
+    return this.#epochState.unresponsiveFollowers(this.#ports.clock.monotonicMs())
   }
 
   /** Whether some records from before the election are not yet known to be committed. */
   get lagsBehindElection(): boolean {
-    return this.#highWatermark.offset < this.#term.epochStartOffset
+    return this.#highWatermark.offset < this.#epochState.epochStartOffset
   }
 
   /** The offset that a follower must reach before it may join the ISR. */
   get joinOffset(): number {
-    return Math.max(this.#highWatermark.offset, this.#term.epochStartOffset)
+    return Math.max(this.#highWatermark.offset, this.#epochState.epochStartOffset)
   }
 
   /** The lowest log start offset of all live or electable replicas; −1 while any of them is unknown. */
   get lowWatermark(): number {
-    return this.#term.lowWatermark(this.#partition.logStartOffset, this.#ports.brokers)
+    return this.#epochState.lowWatermark(this.#partition.logStartOffset, this.#ports.brokers)
   }
 
   /** Whether too few replicas are in sync to commit anything. */
   get isUnderMinIsr(): boolean {
-    return this.#term.isUnderMinIsr(this.#rules.minInSyncReplicas)
+    return this.#epochState.isUnderMinIsr(this.#rules.minInSyncReplicas)
   }
 
   get rules(): LeaderRules {
@@ -225,7 +228,7 @@ export class LeaderRole {
 
   /** The log end offset when this leader epoch began. */
   get epochStartOffset(): number {
-    return this.#term.epochStartOffset
+    return this.#epochState.epochStartOffset
   }
 
   /** Whether the role has ended because another broker has become the leader. */
@@ -239,14 +242,14 @@ export class LeaderRole {
 
   /** Whether an ISR change may still be committed that the image does not show yet. */
   get hasProposal(): boolean {
-    return this.#term.hasProposal
+    return this.#epochState.hasProposal
   }
 
   /** Must be called for each appended batch. Notifies the request's waiter when the batch satisfies its `acks`. */
   appended(request: AckRequest, baseOffset: number): void {
     // Without followers, the fsync alone commits this batch, so no write callback is needed.
     const isCommittedBySync = request.acks === -1 && !this.#log.isCaching
-    if (!isCommittedBySync || !this.#term.isAlone) this.#log.reportWrite()
+    if (!isCommittedBySync || !this.#epochState.isAlone) this.#log.reportWrite()
     this.#acknowledgements.appended(request, baseOffset)
   }
 
@@ -293,18 +296,18 @@ export class LeaderRole {
     // A truncation that this replica began as a follower may still remove records. The leader epoch state is reset when the truncation
     // completes.
     if (this.#isOver || this.#log.changes.isTruncating) return
-    const term = this.#term
-    if (!term.isAlone) {
+    const epochState = this.#epochState
+    if (!epochState.isAlone) {
       if (this.#announcedOffset !== this.#log.logEndOffset) this.#partition.waiters.wakeFollowers()
       this.#announcedOffset = this.#log.logEndOffset
       // Without a live session, committing is safe only if other in-sync replicas have confirmed the records, which then survive any
       // election. A leader that is the only ISR member could commit records that a new leader does not have.
-      if (!this.#ports.session.isLive && term.isAloneInSync) return
+      if (!this.#ports.session.isLive && epochState.isAloneInSync) return
     }
     const { writtenOffset, isCaching } = this.#log
     const syncedOffset = isCaching ? writtenOffset : this.#log.syncedOffset
     const own = { writtenOffset, syncedOffset, firstUnsyncedAcksAll: this.#acknowledgements.firstUnsyncedAcksAll }
-    const next = this.#cappedByJoiningReplicas(term.highWatermark(own, this.#rules.minInSyncReplicas))
+    const next = this.#cappedByJoiningReplicas(epochState.highWatermark(own, this.#rules.minInSyncReplicas))
     // The recovery may still discard the log's tail. It calls `advance` when it ends.
     if (this.#partition.recovery.isActive) return
     if (!this.#highWatermark.advance(next)) return
@@ -314,8 +317,8 @@ export class LeaderRole {
 
   /** Limits the next high watermark to the offset of a follower that is about to join the ISR, which could otherwise never catch up. */
   #cappedByJoiningReplicas(next: number): number {
-    if (next <= this.#highWatermark.offset || !this.#term.isAnyOutOfSync) return next
-    const joined = this.#term.endOfJoiners(this.#joiningRules)
+    if (next <= this.#highWatermark.offset || !this.#epochState.isAnyOutOfSync) return next
+    const joined = this.#epochState.endOfJoiners(this.#joiningRules)
     // Schedule a recheck, because no fetch will call `advance` if the follower fails or stops fetching.
     if (joined < next) this.#ports.scheduleRecheck(this.advance)
     return Math.min(next, joined)
@@ -331,14 +334,14 @@ export class LeaderRole {
    * the follower may join the ISR. Returns false if the sender is not a replica, or is an earlier incarnation of a replica.
    */
   observeFollower(progress: FollowerProgress): boolean {
-    const term = this.#term
+    const epochState = this.#epochState
     // Copy the fields one by one, because a spread is slow and this runs for each partition of each replica fetch.
     const { replicaId, brokerEpoch, fetchOffset, logStartOffset, sentAfterMs, claim } = progress
     const leaderEndOffset = this.#log.logEndOffset
     const nowMs = this.#ports.clock.monotonicMs()
     // A DeleteRecords request waits for the followers' start offsets, and is woken with their fetches.
-    if (logStartOffset !== term.logStartOffsetOf(replicaId)) this.#announcedOffset = -1
-    const observed = term.observeFetch({
+    if (logStartOffset !== epochState.logStartOffsetOf(replicaId)) this.#announcedOffset = -1
+    const observed = epochState.observeFetch({
       replicaId,
       brokerEpoch,
       fetchOffset,
@@ -352,16 +355,16 @@ export class LeaderRole {
     if (observed === 'moved') this.#advance()
     this.#confirmations?.check()
     const own = { highWatermark: this.#highWatermark.offset, logStartOffset: this.#partition.logStartOffset }
-    if (term.mayJoin(replicaId, own, this.#ports.brokers)) {
+    if (epochState.mayJoin(replicaId, own, this.#ports.brokers)) {
       this.#ports.probes?.reach('isr.expansion-proposed')
-      this.#propose(term.proposeWith(replicaId))
+      this.#propose(epochState.proposeWith(replicaId))
     }
     return true
   }
 
   /** Whether any out-of-sync replica has made progress recently. */
   get isAnyCatchingUp(): boolean {
-    return this.#term.isAnyCatchingUp(
+    return this.#epochState.isAnyCatchingUp(
       this.#ports.clock.monotonicMs(),
       this.#ports.probes?.knob('cleaner.catch-up-pause-ms'),
     )
@@ -371,13 +374,16 @@ export class LeaderRole {
   isFollowerIdle(replicaId: number): boolean {
     const { logEndOffset } = this.#log
     if (this.#highWatermark.offset !== logEndOffset) return false
-    return this.#term.isr.includes(replicaId) && this.#term.syncedOffsetOf(replicaId) === logEndOffset
+    return this.#epochState.isr.includes(replicaId) && this.#epochState.syncedOffsetOf(replicaId) === logEndOffset
   }
 
   /** Whether the follower has all committed records, or will be in sync after one more fetch. */
   isNearlyInSync(replicaId: number): boolean {
-    const term = this.#term
-    return term.syncedOffsetOf(replicaId) >= this.#highWatermark.offset || term.isJoining(replicaId, this.#joiningRules)
+    const epochState = this.#epochState
+    return (
+      epochState.syncedOffsetOf(replicaId) >= this.#highWatermark.offset ||
+      epochState.isJoining(replicaId, this.#joiningRules)
+    )
   }
 
   /**
@@ -400,7 +406,7 @@ export class LeaderRole {
    * because its own retention may empty its log while it catches up.
    */
   #hasUnverifiedStart({ replicaId }: ReplicaProcess, { fetchOffset, logStartOffset }: CopiedRange): boolean {
-    const isFirstFetch = this.#term.syncedOffsetOf(replicaId) < 0
+    const isFirstFetch = this.#epochState.syncedOffsetOf(replicaId) < 0
     return isFirstFetch && fetchOffset === logStartOffset && logStartOffset > this.#partition.logStartOffset
   }
 
@@ -416,7 +422,7 @@ export class LeaderRole {
 
   /** Returns the in-sync followers that can serve a consumer from this offset, most caught-up first. */
   followersWith(offset: number): number[] {
-    return this.#term.followersWith(offset)
+    return this.#epochState.followersWith(offset)
   }
 
   /** Proposes removing any lagging followers from the ISR. */
@@ -424,7 +430,11 @@ export class LeaderRole {
     const { probes } = this.#ports
     const lagMaxMs = probes?.buggify('isr.no-lag-allowed') ? 0 : configuredLagMs
     const nowMs = this.#ports.clock.monotonicMs()
-    const proposal = this.#term.proposeWithoutLagging({ leaderEndOffset: this.#log.logEndOffset, nowMs, lagMaxMs })
+    const proposal = this.#epochState.proposeWithoutLagging({
+      leaderEndOffset: this.#log.logEndOffset,
+      nowMs,
+      lagMaxMs,
+    })
     if (!proposal) return
     probes?.reach('isr.shrink-proposed')
     this.#propose(proposal)
@@ -432,18 +442,18 @@ export class LeaderRole {
 
   #propose(proposal: IsrProposal): void {
     const { index, leaderEpoch } = this.#image
-    const term = this.#term
-    const isSameTerm = (): boolean => !this.#isOver && this.#term === term
+    const epochState = this.#epochState
+    const isSameEpoch = (): boolean => !this.#isOver && this.#epochState === epochState
     this.#ports.propose({
       topicId: this.#partition.topicId,
       index,
       leaderEpoch,
       proposal,
       // Stop retrying if the partition has since been deleted or reassigned, because no later image will contain the outcome.
-      isCurrent: () => !this.#isResigned && isSameTerm() && term.isCurrent(proposal),
+      isCurrent: () => !this.#isResigned && isSameEpoch() && epochState.isCurrent(proposal),
       withdraw: () => {
-        term.withdraw(proposal)
-        if (isSameTerm()) this.advance()
+        epochState.withdraw(proposal)
+        if (isSameEpoch()) this.advance()
       },
     })
   }
@@ -451,7 +461,7 @@ export class LeaderRole {
   /** Checks the invariants of the replica state and the waiting producers, for tests. */
   verify(): void {
     assert(!this.#isOver, 'The leader role must not have ended')
-    this.#term.verify(this.#log.logEndOffset)
+    this.#epochState.verify(this.#log.logEndOffset)
     this.#acknowledgements.verify(this.#highWatermark.offset)
   }
 

@@ -33,7 +33,7 @@ import { tombstonesDueMs } from './tombstone-retention.ts'
 const LOAD_FACTOR = 'log.cleaner.io.buffer.load.factor'
 /** The minimum read size of one compaction step. With smaller reads, the per-step overhead would dominate. */
 const READ_BYTES_MIN = 16 * 1024
-/** A pass starts no compaction after this time, so that its progress is saved, and a log that has become dirtier gets its turn. */
+/** A pass starts no compaction after this time, so that its progress is saved, and a log that has become dirtier can go next. */
 const PASS_MS_MAX = 15_000
 /** The error codes that are considered transient. */
 const TRANSIENT_CODES = new Set<string | null>(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])

@@ -4,7 +4,8 @@
  * would be lost when the process exits.
  *
  * Up to 500 logs are visited each second, sequentially. Each check costs one `stat` of the newest segment, and no request waits for it. A log
- * that has grown is checked at every visit, because it is acknowledging records. Idle logs take turns. The journal files are checked too.
+ * that has grown is checked at every visit, because it is acknowledging records. Idle logs are checked in rotation. The journal files are
+ * checked too.
  */
 import { type Disk, DiskError } from '@ottla/base/disk'
 import type { Job, Timer, Timers } from '@ottla/base/time'
@@ -85,8 +86,8 @@ export class LostFiles implements Disposable {
   }
 
   #checkLog(log: Log): void {
-    const hasTurn = (this.#roundCount + this.#visitedCount++) % this.#idleRounds === 0
-    if (!hasTurn && this.#endOffsets.get(log) === log.logEndOffset) return
+    const isIdleCheckDue = (this.#roundCount + this.#visitedCount++) % this.#idleRounds === 0
+    if (!isIdleCheckDue && this.#endOffsets.get(log) === log.logEndOffset) return
     this.#endOffsets.set(log, log.logEndOffset)
     const path = log.isUsable ? lostFileOf(log, this.#options.disk) : null
     if (path !== null) log.takeOffline(new DiskError(`"${path}" was removed while the broker was running`, 'ENOENT'))
