@@ -20,7 +20,7 @@ const FAULTS = {
   deleted: new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION'),
 }
 
-/** Runs a sync whose turns take 100 ms, and end as `outcomeOf` says. */
+/** Runs a sync whose cycles take 100 ms, and end as `outcomeOf` says. */
 async function start(
   t: TestContext,
   {
@@ -49,7 +49,7 @@ async function start(
   })
   const writing = new Set<string>()
   t.mock.restoreAll()
-  t.mock.method(TopicSync.prototype, 'turn', async function (this: TopicSync) {
+  t.mock.method(TopicSync.prototype, 'runCycle', async function (this: TopicSync) {
     const { topic } = this.progress
     assert.ok(!writing.has(topic) && writing.size < 4, 'Too many writers')
     writing.add(topic)
@@ -121,7 +121,7 @@ test('each table shows its own failure, and the process ends by itself only if e
 
 test('a run with --until leaves a table only when it has caught up, needs an operator, or has failed five times in a row', async (t) => {
   await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 160 : 8 }, async (walk) => {
-    // A turn has Caught up, made Progress, met an Outage or a Missing topic, or found the table Unusable.
+    // A cycle has Caught up, made Progress, met an Outage or a Missing topic, or found the table Unusable.
     const outcomes = { C: true, P: false, O: FAULTS.outage, M: FAULTS.deleted, U: FAULTS.unusable }
     const histories = new Map(TOPICS.map((topic) => [topic, '']))
     const { time, sync, running } = await start(t, {
