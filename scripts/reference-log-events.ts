@@ -50,7 +50,8 @@ export function logEventsPage(units: readonly SourceUnit[]): string {
   return page('Log events', [
     `Every log line of a broker, a service or \`ottla table\` has a field \`event\`. Match that field in alerts and searches, because a
 message may be reworded in any release. Here, ${UNKNOWN} stands for text that varies. An event with several levels or messages uses one of them,
-depending on its cause. See [Logging](../operate/configuration.md#logging-signals-and-exit-codes) for how to set the level.`,
+depending on its cause. See [Logging](../operate/configuration.md#logging-signals-and-exit-codes) for how to set the level, and
+[Troubleshooting](../operate/troubleshooting.md) for common problems, such as a full disk or refused connections.`,
     ...[...parts].flatMap(([part, own]) => [`## ${part}`, table(['event', 'level', 'message'], own.map(rowOf))]),
   ])
 }
