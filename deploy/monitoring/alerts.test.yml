@@ -107,8 +107,8 @@ tests:
       - { series: 'ottla_background_task_failures{instance="a",task="log-deletion"}', values: '1x20' }
       - { series: 'ottla_active_controller{instance="a"}', values: '0x20' }
       - { series: 'ottla_background_task_failures{instance="c",task="certificate-expiry"}', values: '1x20' }
-      - { series: 'ottla_background_task_failures{instance="c",task="process-stall"}', values: '1 0 1 0 1 0 1 0 1 0 1 0 1' }
-      - { series: 'ottla_background_task_failures{instance="d",task="process-stall"}', values: '0x8 1 0x10' }
+      - { series: 'ottla_background_task_failures{instance="c",task="process-stall"}', values: '1x20' }
+      - { series: 'ottla_background_task_failures{instance="d",task="process-stall"}', values: '0x7 1x3 0x10' }
       - { series: 'ottla_leaderless_partitions{instance="c"}', values: '0x20' }
       - { series: 'ottla_problem{instance="c",kind="no-leader"}', values: '1x20' }
       - { series: 'ottla_health_unknown{instance="c",part="groups"}', values: '3x20' }
@@ -121,6 +121,58 @@ tests:
           - { labels: '{alertname="OttlaBrokerStalled"}', value: 1 }
           - { labels: '{alertname="OttlaLeaderless"}', value: 1 }
           - { labels: '{alertname="OttlaHealthUnknown"}', value: 1 }
+  - name: the alert on stalls ends with the problem that "ottla top" shows, and not with a failed scrape
+    interval: 1m
+    input_series:
+      - { series: 'ottla_background_task_failures{instance="recovered",task="process-stall"}', values: '1x3 0x10' }
+      - { series: 'ottla_background_task_failures{instance="recovering",task="process-stall"}', values: '1x5 0x8' }
+      - { series: 'ottla_background_task_failures{instance="unscraped",task="process-stall"}', values: '1 1 stale _ 1 1 stale _ 1' }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertstate="firing"})
+        eval_time: 5m30s
+        exp_samples:
+          - { labels: '{instance="recovering"}', value: 1 }
+          - { labels: '{instance="unscraped"}', value: 1 }
+      - expr: count by (instance) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{instance="unscraped"}', value: 1 }
+  - name: the alerts on a group end with a new verdict, and not while the verdict is unknown
+    interval: 1m
+    input_series:
+      - { series: 'ottla_group_stuck{instance="a",consumergroup="resumed",topic="t",partition="0"}', values: '1x6 stale' }
+      - { series: 'ottla_group_verdict{instance="a",consumergroup="resumed",verdict="fine"}', values: '_x7 1' }
+      - { series: 'ottla_group_stuck{instance="a",consumergroup="moved",topic="t",partition="0"}', values: '1x6 stale' }
+      - { series: 'ottla_group_verdict{instance="a",consumergroup="moved",verdict="unknown"}', values: '_x7 1' }
+      - { series: 'ottla_group_verdict{instance="a",consumergroup="reset",verdict="ahead"}', values: '1x6 stale' }
+      - { series: 'ottla_group_verdict{instance="a",consumergroup="reset",verdict="catching-up"}', values: '_x7 1' }
+      - { series: 'ottla_group_verdict{instance="a",consumergroup="moved",verdict="ahead"}', values: '1x6 stale' }
+    promql_expr_test:
+      - expr: count by (alertname, consumergroup) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{alertname="OttlaGroupStuck",consumergroup="moved"}', value: 1 }
+          - { labels: '{alertname="OttlaGroupAhead",consumergroup="moved"}', value: 1 }
+  - name: a busy broker alerts after five minutes despite a single stall, but not for a burst, and not beside the alert on stalls
+    interval: 15s
+    input_series:
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="busy",le="1"}', values: '0+100x60' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="busy",le="128"}', values: '0+100x60' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="busy",le="+Inf"}', values: '0+150x60' }
+      - { series: 'ottla_background_task_failures{instance="busy",task="process-stall"}', values: '0x7 1x12 0x40' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="burst",le="1"}', values: '0+50x4 350+150x55' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="burst",le="128"}', values: '0+50x4 350+150x55' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="burst",le="+Inf"}', values: '0+150x60' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="starved",le="1"}', values: '0+100x60' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="starved",le="128"}', values: '0+100x60' }
+      - { series: 'ottla_event_loop_delay_milliseconds_bucket{instance="starved",le="+Inf"}', values: '0+150x60' }
+      - { series: 'ottla_background_task_failures{instance="starved",task="process-stall"}', values: '0 0 1x58' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (last_over_time(ALERTS{alertstate="firing"}[6m]))
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="OttlaBrokerBusy",instance="busy"}', value: 1 }
+          - { labels: '{alertname="OttlaBrokerStalled",instance="starved"}', value: 1 }
   - name: a hold fires one alert for the whole cluster
     interval: 15s
     input_series:

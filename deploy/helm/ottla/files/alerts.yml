@@ -168,10 +168,12 @@ groups:
           action: Free space. Producers are then accepted again automatically.
           runbook: docs/operate/troubleshooting.md#disk-full
       # A group's series move with its coordinator, so these rules drop the broker's labels, and bridge the gap of a restart.
+      # A new verdict ends the alert at once.
       # The second half is for brokers that judge no groups: older releases, embedded brokers, and those with metrics.health=false.
       - alert: OttlaGroupStuck
         expr: >-
           max without (instance, broker, pod) (last_over_time(ottla_group_stuck[2m])) > 0
+          unless ignoring (instance, broker, pod, topic, partition, verdict) ottla_group_verdict{verdict="fine"}
           or max without (instance, broker, pod) (
           kafka_consumergroup_lag{consumergroup!~".*[.]retry-dead"} and min_over_time(kafka_consumergroup_lag[5m]) > 0
           and changes(kafka_consumergroup_current_offset[5m]) == 0 unless on (job, instance) ottla_health_unknown)
@@ -199,7 +201,9 @@ groups:
           action: Add consumers to the group, or find out why its consumers are slow.
           runbook: docs/operate/troubleshooting.md#consumer-lag
       - alert: OttlaGroupAhead
-        expr: max without (instance, broker, pod, verdict) (last_over_time(ottla_group_verdict{verdict="ahead"}[2m])) > 0
+        expr: >-
+          max without (instance, broker, pod, verdict) (last_over_time(ottla_group_verdict{verdict="ahead"}[2m])) > 0
+          unless ignoring (instance, broker, pod, verdict) ottla_group_verdict{verdict!~"ahead|unknown"}
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -222,18 +226,23 @@ groups:
           summary: "{{ $labels.instance }} had {{ $value | humanize }} failed authentications in 5 minutes"
           action: The broker's log lists the users and addresses. A client has a wrong password or certificate, or an attacker is guessing passwords.
           runbook: docs/operate/security.md#troubleshoot-connection-errors
+      # The broker decides when the problem ends. The range only bridges the scrapes that fail during a stall.
       - alert: OttlaBrokerStalled
-        expr: max_over_time(ottla_background_task_failures{task="process-stall"}[3m]) > 0
+        expr: last_over_time(ottla_background_task_failures{task="process-stall"}[3m]) > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "{{ with $labels.broker }}Broker {{ . }} on {{ end }}{{ $labels.instance }} keeps stalling, or is starved of CPU"
           action: Run "ottla top" for the cause. Check the other load on its host, its CPU limit, and swap.
           runbook: docs/reference/problems.md#a-broker-stalls
+      # A burst of delays stays in the first range for as long as the rule waits, so the second one checks that they continue.
+      # The last line leaves a broker that keeps stalling to OttlaBrokerStalled. The problem of a single stall is shorter than that range.
       - alert: OttlaBrokerBusy
-        expr: histogram_quantile(0.99, sum by (instance, broker, le) (rate(ottla_event_loop_delay_milliseconds_bucket[5m]))) > 100 unless on (instance, broker) max_over_time(ottla_background_task_failures{task="process-stall"}[5m]) > 0
-        # This is longer than the range, in which the delays of one startup stay.
-        for: 10m
+        expr: >-
+          histogram_quantile(0.99, sum by (instance, broker, le) (rate(ottla_event_loop_delay_milliseconds_bucket[5m]))) > 100
+          unless histogram_quantile(0.99, sum by (instance, broker, le) (rate(ottla_event_loop_delay_milliseconds_bucket[3m]))) <= 100
+          unless on (instance, broker) min_over_time(ottla_background_task_failures{task="process-stall"}[4m]) > 0
+        for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "{{ with $labels.broker }}Broker {{ . }} on {{ end }}{{ $labels.instance }} is near its limit: its event loop delay is {{ $value | humanize }} ms"

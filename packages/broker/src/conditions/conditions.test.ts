@@ -133,7 +133,7 @@ for (const [spent, cause] of [
     timeOut()
     await all.timers.run(2_000)
     assert.deepEqual(all.failing(), ['process-stall'])
-    await all.timers.run(60_000)
+    await all.timers.run(4 * MINUTE_MS)
     timeOut()
     const [stall, ...others] = all.warnings()
     assert.match(stall!, cause)
@@ -157,4 +157,34 @@ test('a process that mostly waits for a core is reported once, although it never
   watch.start()
   await all.timers.run(100_000)
   assert.deepEqual([all.failing(), all.warnings().length], [['process-stall'], 1])
+})
+
+test('stalls that recur are one problem, which ends three minutes after the last', async () => {
+  const all = ports()
+  using watch = new StallWatch({ ...all, schedulerStats: () => ({ cpuMs: 0, coreWaitMs: 0, majorFaults: 0 }) })
+  watch.start()
+  for (const stalledMs of [6_000, 40_000]) {
+    all.skip(stalledMs)
+    await all.timers.run(3 * MINUTE_MS - 2_000)
+    assert.deepEqual(all.failing(), ['process-stall'])
+  }
+  await all.timers.run(4_000)
+  assert.deepEqual(all.failing(), [])
+})
+
+test('starvation after a stall of another cause is reported, and prolongs the problem', async () => {
+  const all = ports()
+  const startMs = all.timers.monotonicMs()
+  const coreWaitMs = () => 0.7 * Math.min(all.timers.monotonicMs() - startMs, 5 * MINUTE_MS)
+  using watch = new StallWatch({
+    ...all,
+    schedulerStats: () => ({ cpuMs: 0, coreWaitMs: coreWaitMs(), majorFaults: 0 }),
+  })
+  watch.start()
+  all.skip(10_000)
+  await all.timers.run(7 * MINUTE_MS)
+  const causes = all.warnings().map((message) => /was paused|It was waiting for a core/.exec(message)?.[0])
+  assert.deepEqual([all.failing(), causes], [['process-stall'], ['was paused', 'It was waiting for a core']])
+  await all.timers.run(2 * MINUTE_MS)
+  assert.deepEqual(all.failing(), [])
 })

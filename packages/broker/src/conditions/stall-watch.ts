@@ -10,8 +10,13 @@ const TICK_MS = 1_000
 /** A shorter delay is not logged, and a stall up to STALL_WARNED_MS only as information, because clients do not fail from it. */
 const STALL_MS_MIN = 2_000
 const STALL_WARNED_MS = 5_000
-/** A broker is starved if it waits for a core during half of this time. It has recovered after such a period without a stall. */
+/** A broker is starved if it waits for a core during half of this time. */
 const PERIOD_MS = 30_000
+/**
+ * The problem ends after this time without a stall or starvation, so recurring stalls are one problem. OttlaBrokerStalled only waits for
+ * the problem to last, and for longer than this, so that a single stall fires no alert.
+ */
+const RECOVERY_MS = 180_000
 /** A stall explains the timeouts that are logged within this time after it. */
 const EXPLAINS_MS = 15_000
 /** With at least this many major page faults per second, the process was waiting for its memory. */
@@ -56,7 +61,8 @@ export class StallWatch implements Disposable {
   #readings: { last: Reading; period: Reading } | null = null
   #timer: Timer | null = null
   #stall = { endMs: Number.NEGATIVE_INFINITY, seconds: 0 }
-  #isFailing = false
+  /** The cause in the last warning, and when the process last stalled or starved. Null while there is no problem. */
+  #problem: { readonly cause: string; readonly lastMs: number } | null = null
 
   constructor(options: StallWatchOptions) {
     this.#options = options
@@ -93,7 +99,8 @@ export class StallWatch implements Disposable {
   #arm(): void {
     this.#timer = this.#options.timers.after(TICK_MS, () => {
       this.#detectStall()
-      this.#endPeriod()
+      this.#detectStarvation()
+      this.#detectRecovery()
       this.#arm()
     })
   }
@@ -106,26 +113,34 @@ export class StallWatch implements Disposable {
     const stalledMs = Math.round(now.atMs - last.atMs - TICK_MS)
     if (stalledMs < STALL_MS_MIN) return
     this.#stall = { endMs: now.atMs, seconds: Math.round(stalledMs / 1000) }
-    const message = `This process stalled for ${this.#stall.seconds} s. ${causeOf(last, now, diskWatchdog?.slowPath ?? null)}`
+    const cause = causeOf(last, now, diskWatchdog?.slowPath ?? null)
+    const message = `This process stalled for ${this.#stall.seconds} s. ${cause}`
     if (stalledMs < STALL_WARNED_MS) return logger.info(message, { event: 'process.stalled', stalledMs })
-    this.#isFailing = true
+    this.#problem = { cause, lastMs: now.atMs }
     logger.warn(message, { event: 'process.stalled', stalledMs, ...TASK })
   }
 
-  #endPeriod(): void {
+  #detectStarvation(): void {
     const { logger } = this.#options
     const { last: now, period } = this.#readings!
     if (now.atMs - period.atMs < PERIOD_MS) return
     this.#readings!.period = now
     const share = (now.coreWaitMs - period.coreWaitMs) / (now.atMs - period.atMs)
-    const wasFailing = this.#isFailing
-    this.#isFailing = share > 0.5 || (wasFailing && this.#stall.endMs > period.atMs)
-    if (this.#isFailing === wasFailing) return
-    if (wasFailing) return logger.info('This process no longer stalls', { event: 'process.recovered', ...TASK })
+    if (share <= 0.5) return
+    const isReported = this.#problem?.cause === STARVED
+    this.#problem = { cause: STARVED, lastMs: now.atMs }
+    if (isReported) return
     logger.warn(`This process could not run for ${Math.round(100 * share)} % of the time. ${STARVED}`, {
       event: 'process.starved',
       ...TASK,
     })
+  }
+
+  #detectRecovery(): void {
+    const { logger, clock } = this.#options
+    if (this.#problem === null || clock.monotonicMs() - this.#problem.lastMs < RECOVERY_MS) return
+    this.#problem = null
+    logger.info('This process no longer stalls', { event: 'process.recovered', ...TASK })
   }
 
   #read(): Reading {
