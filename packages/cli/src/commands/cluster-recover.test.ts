@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { typoWarning } from './cluster-recover.ts'
+import { lossText, typoWarning } from './cluster-recover.ts'
 
 const NAMES = { product: 'PostgreSQL', unit: 'schema', place: '' } as const
 const POSITION = { timeline: 0, counter: 3 }
@@ -19,3 +19,16 @@ for (const [rule, store, state, warns] of [
     assert.equal(warning.startsWith('This PostgreSQL schema has no metadata'), warns && store === null)
   })
 }
+
+test('the plan names the partitions that lose records, and those that need a decision with its command', () => {
+  const text = (fromLastBackup: string[], needingDecision: string[]) =>
+    lossText({ source: 3, fromLastBackup, needingDecision })
+  assert.equal(text([], []), '')
+  assert.match(text(['a-0', 'a-1'], []), /^2 partitions will continue .* broker 3, .*: a-0, a-1\n.*newer disk.*\n\n$/)
+  assert.match(
+    text([], ['b-0', 'b-1']),
+    /^2 partitions will have no leader.*: b-0, b-1\n.*elect-leaders --unclean\n\n$/,
+  )
+  const many = Array.from({ length: 21 }, (_, i) => `b-${i}`)
+  assert.match(text(['a-0'], many), /^1 partition will .*\n21 partitions .* b-19, … \(--json lists all\)\n/s)
+})
