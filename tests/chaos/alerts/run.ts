@@ -64,6 +64,7 @@ for (const word of words)
 
 // Each process and each disk is cleaned up at an exit.
 process.setMaxListeners(100)
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
 await using stack = new AsyncDisposableStack()
 const cluster = await WatchedCluster.open(stack)
 for (const id of [1, 2, 3]) await cluster.start(id)
