@@ -105,6 +105,10 @@ export interface ProblemValues {
   readonly percent?: number
   readonly partitions?: number
   readonly topics?: number
+  /** The number of under-replicated partitions that are known to reject writes with acks=all. */
+  readonly underMinIsr?: number
+  /** The running brokers on which some logs are offline, separated by commas. */
+  readonly offlineOn?: string
   /** Set if all brokers with a replica of the leaderless partitions are running. */
   readonly running?: true
   /** A background task of a broker, and its error. */

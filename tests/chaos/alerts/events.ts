@@ -92,14 +92,14 @@ export const EVENTS: readonly AlertEvent[] = [
     name: 'two brokers are killed',
     alerts: ['OttlaUnderMinIsr', 'OttlaBrokerDown'],
     consequences: [...OF_LOST_BROKER, 'OttlaHealthUnknown'],
-    top: /PROBLEM: Brokers 3, 4 cannot be reached/,
+    top: /PROBLEM: Brokers 3, 4 cannot be reached.*PROBLEM: .*Writes with acks=all fail/s,
     cause: async (scene) => void (await Promise.all([3, 4].map((id) => kill(scene, id)))),
   },
   {
     name: "a disk fails under a topic's segments",
     alerts: ['OttlaLogFailed'],
     consequences: ['OttlaSyncFailed', 'OttlaJournalErrors', 'OttlaUnderReplicated', 'OttlaBackgroundTaskFailing'],
-    top: /Broker 3 cannot use|partitions of topic "orders" are under-replicated/,
+    top: /PROBLEM: (Broker 3 cannot use|.*Logs are offline on broker 3)/,
     async cause({ cluster, undo }) {
       const calls = 'pwrite64,pwritev,fsync,fdatasync'
       const failing = ['-e', `trace=${calls}`, '-e', `inject=${calls}:error=EIO`, '-o', '/dev/null']

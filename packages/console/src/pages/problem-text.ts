@@ -20,5 +20,5 @@ export function unresponsiveBrokers(cluster: Pick<ClusterOverview, 'problems'>):
 }
 
 function brokersOf({ problems }: Pick<ClusterOverview, 'problems'>, wanted: ProblemCode): number[] {
-  return (problems.find(({ code }) => code === wanted)?.values.broker?.split(', ') ?? []).map(Number)
+  return problems.flatMap(({ code, values }) => (code === wanted ? (values.broker?.split(', ') ?? []) : [])).map(Number)
 }

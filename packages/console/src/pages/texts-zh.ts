@@ -1,4 +1,6 @@
 /** The Chinese texts of the pages. */
+
+import type { ProblemValues } from '../api.ts'
 import { CHINESE_SETTINGS } from './settings-zh.ts'
 import { chineseAccess } from './texts-access-zh.ts'
 import type { Texts } from './texts-en.ts'
@@ -134,14 +136,10 @@ export const chinese: Texts = {
       message: `Broker ${broker} 位于 ${path} 的磁盘仅剩 ${percent}%。`,
       advice: '请缩短消息的保留时间（retention.ms）或增加空间。',
     }),
-    'replicas-behind': ({ topic, partitions }) => ({
-      message: `主题“${topic}”有 ${partitions} 个分区的副本落后。`,
-      advice: '如果刚启动过 broker，请稍等；否则请检查缺少的 broker。',
-    }),
-    'topics-behind': ({ topics, partitions }) => ({
-      message: `${topics} 个主题的 ${partitions} 个分区有副本落后。`,
-      advice: '如果刚启动过 broker，请稍等；否则请检查缺少的 broker。',
-    }),
+    'replicas-behind': (values) =>
+      underReplicated(`主题“${values.topic}”有 ${values.partitions} 个分区的副本落后。`, values),
+    'topics-behind': (values) =>
+      underReplicated(`${values.topics} 个主题的 ${values.partitions} 个分区有副本落后。`, values),
   },
   bytesIn: '写入流量',
   bytesOut: (rate) => `读取 ${rate}`,
@@ -672,4 +670,20 @@ export const chinese: Texts = {
 
 function versionsText(versions: readonly number[]): string {
   return versions.length === 1 ? `版本 ${versions[0]}` : ` ${versions.length} 个版本`
+}
+
+function underReplicated(
+  sentence: string,
+  { underMinIsr, offlineOn }: ProblemValues,
+): { message: string; advice: string } {
+  const message = underMinIsr ? `${sentence}其中 ${underMinIsr} 个分区低于最小 ISR，acks=all 的写入会失败。` : sentence
+  if (offlineOn)
+    return {
+      message: `${message}Broker ${offlineOn} 上有日志离线。`,
+      advice: '请修复磁盘或释放空间，之后 broker 会自动继续。',
+    }
+  const advice = underMinIsr
+    ? '请启动或修复不在 ISR 中的 broker。'
+    : '如果刚启动过 broker，请稍等；否则请检查缺少的 broker。'
+  return { message, advice }
 }

@@ -48,3 +48,22 @@ test('names a topic that has accepted expired records once, with the remedy', ()
   assert.match(problem.message, /^Topic orders has accepted records that are older than retention.ms/)
   assert.match(problem.advice!, /ottla topic alter orders --set retention.time.basis=append$/)
 })
+
+for (const [what, isr, offline, minimum, expected] of [
+  ['at min ISR', [1, 2], [[], []], 2, /^warning: .* under-replicated.$/],
+  ['under min ISR', [1], [[], []], 2, /^error: .* acks=all fail in 2 partitions under min ISR.$/],
+  ['with an unknown minimum', [1], [[], []], null, /^warning: .* under-replicated.$/],
+  ['with fewer replicas than their minimum', [1, 2, 3], [[], []], 4, /^$/],
+  ['on a stopped broker', [1, 2], [[3], [3]], 2, /^warning: .* under-replicated.$/],
+  ['with failed logs that are still in the ISR', [1, 2, 3], [[3], [2]], 2, /^error: .* offline on broker 2, 3.$/],
+] as const) {
+  test(`partitions ${what} are reported with the urgency of their alert`, () => {
+    const state = { leader: 1, leaderEpoch: 0, replicas: [1, 2, 3], isr, error: 'NONE' as const }
+    const partitions = offline.map((offlineReplicas, partition) => ({ ...state, partition, offlineReplicas }))
+    const topics = [{ name: 't', topicId: '', isInternal: false, error: null, partitions }]
+    const minimums = new Map(minimum === null ? [] : [['t', minimum]])
+    const found = problemsOf({ topics, brokers: [], directories: [], silent: [], minimums })
+    const behind = found.filter(({ code }) => code === 'replicas-behind')
+    assert.match(behind.map(({ severity, message }) => `${severity}: ${message}`).join(), expected)
+  })
+}

@@ -3,7 +3,7 @@ import type { LogDirectory, TaskFailure, TopicDescription } from '@ottla/client/
 import type { BrokerSummary, HostSummary } from '../views.ts'
 import type { UnreadBroker } from './log-directories.ts'
 import type { Finding } from './problem-identity.ts'
-import { isUnderReplicated } from './replication.ts'
+import { isUnderMinIsr, isUnderReplicated } from './replication.ts'
 
 interface Found {
   readonly topics: readonly TopicDescription[]
@@ -15,6 +15,8 @@ interface Found {
   /** The brokers that could not be queried for another reason. */
   readonly unreadable?: readonly UnreadBroker[]
   readonly failures?: readonly TaskFailure[]
+  /** The `min.insync.replicas` of the under-replicated topics, where it is known. */
+  readonly minimums?: ReadonlyMap<string, number>
 }
 
 const DISK_SHARE_LOW = 0.15
@@ -187,23 +189,62 @@ function* disks({ brokers }: Found): Generator<Finding> {
   }
 }
 
-function* underReplicatedTopics({ topics }: Found): Generator<Finding> {
-  const found = affected(topics, (partition) => partition.leader >= 0 && isUnderReplicated(partition))
+/** The problem is an error if its alert pages: when writes are rejected, or when a log has failed. */
+function* underReplicatedTopics({ topics, minimums }: Found): Generator<Finding> {
+  const failed = brokersWithOfflineLogs(topics)
+  const found = affected(
+    topics,
+    (one) => one.leader >= 0 && (isUnderReplicated(one) || one.offlineReplicas.some((id) => failed.includes(id))),
+  )
   if (found.length === 0) return
   const count = found.reduce((sum, [, one]) => sum + one, 0)
-  const [first] = found
-  yield {
-    severity: 'warning',
-    message:
-      found.length === 1
-        ? `${partitionsOf(first![0], count)} ${count === 1 ? 'is' : 'are'} under-replicated.`
-        : `${count} partitions of ${found.length} topics are under-replicated.`,
-    advice:
-      'If a broker has just started, wait for it to catch up. Otherwise check the brokers that are not in the ISR.',
-    page: found.length === 1 ? `/topics/${encodeURIComponent(first![0])}?tab=partitions` : '/topics',
-    code: found.length === 1 ? 'replicas-behind' : 'topics-behind',
-    values: { topic: first![0], partitions: count, topics: found.length },
+  const [topic] = found[0]!
+  const underMinIsr = topics.flatMap(({ name, partitions }) =>
+    partitions.filter((one) => one.leader >= 0 && isUnderMinIsr(one, minimums?.get(name) ?? 0)),
+  ).length
+  const offlineOn = failed.join(', ')
+  const sentences = [
+    found.length === 1
+      ? `${partitionsOf(topic, count)} ${count === 1 ? 'is' : 'are'} under-replicated.`
+      : `${count} partitions of ${found.length} topics are under-replicated.`,
+  ]
+  let advice =
+    'If a broker has just started, wait for it to catch up. Otherwise check the brokers that are not in the ISR.'
+  if (underMinIsr > 0) {
+    sentences.push(
+      `Writes with acks=all fail in ${underMinIsr === 1 ? 'a partition' : `${underMinIsr} partitions`} under min ISR.`,
+    )
+    advice = 'Start or repair the brokers that are not in the ISR. See: ottla topic list --under-min-isr'
   }
+  if (failed.length > 0) {
+    sentences.push(`Logs are offline on broker ${offlineOn}.`)
+    advice = 'Check the broker log, and repair the disk or free up space. The broker then recovers automatically.'
+  }
+  yield {
+    severity: underMinIsr > 0 || failed.length > 0 ? 'error' : 'warning',
+    message: sentences.join(' '),
+    advice,
+    page: found.length === 1 ? `/topics/${encodeURIComponent(topic)}?tab=partitions` : '/topics',
+    code: found.length === 1 ? 'replicas-behind' : 'topics-behind',
+    values: {
+      topic,
+      partitions: count,
+      topics: found.length,
+      ...(underMinIsr > 0 && { underMinIsr }),
+      ...(failed.length > 0 && { offlineOn }),
+    },
+  }
+}
+
+/**
+ * All replicas of a stopped broker are offline, so a broker that also has an online replica is running. The list of brokers cannot show
+ * that, because it may be newer than the topics.
+ */
+function brokersWithOfflineLogs(topics: readonly TopicDescription[]): number[] {
+  const [offline, online] = [new Set<number>(), new Set<number>()]
+  for (const { replicas, offlineReplicas } of topics.flatMap(({ partitions }) => partitions))
+    for (const id of replicas) (offlineReplicas.includes(id) ? offline : online).add(id)
+  return [...offline.intersection(online)].sort((a, b) => a - b)
 }
 
 /** Yields one problem per failing task, even if the task fails on several brokers or for several resources. */

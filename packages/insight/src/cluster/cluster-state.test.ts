@@ -77,3 +77,17 @@ test('a broker that the client has forgotten while it was down is no problem onc
   client.connections.setBrokers(new Map([[1, client.connections.brokers.get(1)!]]))
   assert.deepEqual((await read()).problems, [])
 })
+
+test("each topic's own min.insync.replicas decides whether it is reported as rejecting writes", async () => {
+  await using stack = new AsyncDisposableStack()
+  const { time, client, brokers, stop, read } = await startCluster(stack, ['a', 'b'])
+  const topics = ['1', '2'].map((min) => ({
+    name: `min-${min}`,
+    assignments: [[1, 2]],
+    configs: { 'min.insync.replicas': min },
+  }))
+  await time.until(createTopics(client, topics))
+  await stop(brokers[1]!)
+  const { severity, values } = (await read()).problems.find(({ kind }) => kind === 'under-replicated')!
+  assert.deepEqual([severity, values.partitions, values.underMinIsr], ['error', 2, 1])
+})

@@ -10,6 +10,7 @@ import {
   type TopicDescription,
 } from '@ottla/client/admin'
 import { UnsupportedVersionError } from '@ottla/client/errors'
+import { onTopic } from '../access/known-permissions.ts'
 import { checkPermissions } from '../access/permissions.ts'
 import type { Access } from '../cluster-memory.ts'
 import type { BrokerSummary, HostSummary, Problem } from '../views.ts'
@@ -17,8 +18,9 @@ import { brokerActivities } from './broker-activity.ts'
 import { brokerHosts } from './broker-hosts.ts'
 import { problemsOf } from './cluster-problems.ts'
 import { hostSummaries } from './host-summaries.ts'
+import { readMinimums } from './in-sync-minimums.ts'
 import { logDirectories, probeBrokers, RESPONSE_MS_MAX, taskFailures } from './log-directories.ts'
-import { withReassignments } from './replication.ts'
+import { isUnderReplicated, withReassignments } from './replication.ts'
 
 export interface ClusterState {
   readonly clusterId: string
@@ -62,12 +64,15 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
   const partitions = topics.flatMap((topic) => topic.partitions)
   // A broker on hold closes the connection when it is asked for its settings, and a silent one would delay the view a second time.
   const isOnHold = failures.some(({ task }) => task === 'metadata-hold')
-  const hostById = await brokerHosts(
-    client,
-    cluster.brokers.map((one) =>
-      isOnHold || !seesSettings || silent.includes(one.nodeId) ? { ...one, isFenced: true } : one,
+  const [hostById, minimums] = await Promise.all([
+    brokerHosts(
+      client,
+      cluster.brokers.map((one) =>
+        isOnHold || !seesSettings || silent.includes(one.nodeId) ? { ...one, isFenced: true } : one,
+      ),
     ),
-  )
+    minimumsOfUnderReplicated({ client, memory }, isOnHold ? [] : topics),
+  ])
   const brokers = alive.map(({ nodeId: id, host, port, rack }) => {
     const known = { id, address: `${host}:${port}`, host: hostById.get(id)!, rack, utilization: null }
     return summaryOf({ ...known, ...activities.get(id) }, partitions, directories)
@@ -79,6 +84,7 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
     hosts,
     directories,
     failures,
+    minimums,
     silent: unread.flatMap(({ nodeId, reason }) => (reason === null ? [nodeId] : [])),
     unreadable: unread.filter(({ reason }) => reason !== null),
   })
@@ -94,6 +100,16 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
       brokers.some(({ id, logBytes }) => logBytes === null && !silent.includes(id)) ||
       (await hasHiddenTopics(client, { topics, directories })),
   }
+}
+
+/** A topic whose minimum cannot be read is left out. It is still reported as under-replicated. */
+async function minimumsOfUnderReplicated(
+  { client, memory }: Access,
+  topics: readonly TopicDescription[],
+): Promise<ReadonlyMap<string, number>> {
+  const names = topics.filter(({ partitions }) => partitions.some(isUnderReplicated)).map(({ name }) => name)
+  const allowed = await memory.permissions.filter(client, names, (name) => onTopic('describeConfigs', name))
+  return await readMinimums(client, allowed, { timeoutMs: RESPONSE_MS_MAX }).catch(() => new Map())
 }
 
 /** The client forgets a broker while it is down. One that has returned would seem unresponsive until the next periodic refresh. */

@@ -19,6 +19,11 @@ export function isUnderReplicated({ replicas, isr, adding = [] }: Replicas): boo
   return isr.length < replicas.length - adding.length
 }
 
+/** Whether the partition rejects writes with acks=all. A minimum above the replication factor requires only all replicas. */
+export function isUnderMinIsr(partition: Replicas, inSyncMin: number): boolean {
+  return isUnderReplicated(partition) && partition.isr.length < inSyncMin
+}
+
 /** The number of replicas that the first partition has, or will have after its reassignment. */
 export function replicationFactorOf([first]: readonly Replicas[]): number {
   return first === undefined ? 0 : first.replicas.length - (first.removing?.length ?? 0)

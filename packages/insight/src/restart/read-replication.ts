@@ -14,15 +14,12 @@ import {
 import { UnsupportedVersionError } from '@ottla/client/errors'
 import type { ResponseOf } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import { DescribeQuorum } from '@ottla/protocol/apis/55-describe-quorum.ts'
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
+import { readMinimums } from '../cluster/in-sync-minimums.ts'
 import type { Replicated, Replication } from './stop-rule.ts'
 
 const RESPONSE_MS_MAX = 10_000
-const TOPICS_PER_REQUEST_MAX = 500
-const TOPIC_RESOURCE = 2
-const IN_SYNC_MIN = 'min.insync.replicas'
 const METADATA_TOPIC = '__cluster_metadata'
 /** A voter is in sync if it was caught up this recently. An idle voter fetches every 500 ms. */
 const VOTER_LAG_MS_MAX = 2_000
@@ -127,24 +124,6 @@ async function rejectHidden(client: Client, unlisted: ReadonlySet<string>, call:
   const described = await describeTopics(client, [...unlisted], call)
   if (described.some(({ error }) => error?.error === 'TOPIC_AUTHORIZATION_FAILED'))
     throw new HiddenTopicsError('Cannot check all partitions: you need Describe and DescribeConfigs on every topic')
-}
-
-/** A topic that was deleted in the meantime is left out. */
-async function readMinimums(client: Client, topics: readonly string[], call: Call): Promise<Map<string, number>> {
-  const minimums = new Map<string, number>()
-  for (let from = 0; from < topics.length; from += TOPICS_PER_REQUEST_MAX) {
-    const resources = topics.slice(from, from + TOPICS_PER_REQUEST_MAX).map((resourceName) => {
-      return { resourceType: TOPIC_RESOURCE, resourceName, configurationKeys: [IN_SYNC_MIN] }
-    })
-    const { results } = await adminRequest(client, { api: DescribeConfigs, request: { resources }, reads: true }, call)
-    for (const { resourceName, errorCode, errorMessage, configs } of results) {
-      const error = errorOf(`read ${IN_SYNC_MIN} of topic "${resourceName}"`, errorCode, errorMessage)
-      if (error === null)
-        minimums.set(resourceName, Number(configs.find(({ name }) => name === IN_SYNC_MIN)?.value ?? 1))
-      else if (error.error !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
-    }
-  }
-  return minimums
 }
 
 /**
