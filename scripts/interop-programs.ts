@@ -32,6 +32,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[WORD…]',
     summary: 'Lets Prometheus watch four brokers: ordinary life must fire no alert, and each of 14 faults its own',
     needs: ['root', 'prometheus', 'etcd', 'kcat', 'strace', 'an idle machine'],
+    duration: '30 min',
   },
   {
     name: 'audit-schema',
