@@ -147,6 +147,8 @@ function pathOf(
     if (value === null) continue
     const isFirst = index === 0 || values[index - 1] === null
     path += `${isFirst ? 'M' : 'L'}${x(index).toFixed(1)} ${y(value).toFixed(1)}`
+    // A value without neighbors, such as the lag of a new group, would be invisible.
+    if (isFirst && values[index + 1] == null) path += 'm-3 0h6'
   }
   return path
 }
