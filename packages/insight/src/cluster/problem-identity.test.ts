@@ -9,13 +9,17 @@ import { ProblemHistory } from './problem-identity.ts'
 
 const NOTHING = { topics: [], brokers: [], directories: [], silent: [] }
 
-test('a problem starts with the first reading that has it, unless that is the first of all', () => {
+test('a problem starts with the first reading that has it, unless that is the first in a long time', () => {
   const history = new ProblemHistory()
   const sinceAt = (nowMs: number, silent: number[]) =>
     history.identify(problemsOf({ ...NOTHING, silent }), nowMs).map(({ sinceMs }) => sinceMs)
   assert.deepEqual(
     [sinceAt(1, [2]), sinceAt(2, [2]), sinceAt(3, []), sinceAt(4, [2]), sinceAt(5, [2])],
     [[null], [null], [], [4], [4]],
+  )
+  assert.deepEqual(
+    [sinceAt(120_000, [3]), sinceAt(240_000, [3]), sinceAt(3_600_000, [2])],
+    [[120_000], [120_000], [null]],
   )
 })
 

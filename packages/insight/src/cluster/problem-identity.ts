@@ -13,12 +13,18 @@ const KINDS: Partial<Record<ProblemCode, string>> = {
   'topics-behind': 'under-replicated',
 }
 
+/** Nothing is read while no page is open and nobody scrapes. A problem may have begun at any time in a longer gap. */
+const GAP_MS_MAX = 150_000
+
 export class ProblemHistory {
   /** The start of each problem of the last reading. Null before the first reading. */
   #since: ReadonlyMap<string, number | null> | null = null
+  #readMs = 0
 
-  /** A problem that no broker dates began with the first reading that had it. Its start is unknown if that was the first of all. */
+  /** A problem that no broker dates began with the first reading that had it. Its start is unknown if no recent one preceded it. */
   identify(findings: readonly Finding[], nowMs: number): Problem[] {
+    if (nowMs - this.#readMs > GAP_MS_MAX) this.#since = null
+    this.#readMs = nowMs
     const since = new Map<string, number | null>()
     const problems = findings.map(({ durationMs, ...finding }) => {
       const { kind = KINDS[finding.code] ?? finding.code } = finding
