@@ -55,7 +55,7 @@ test('after a stall, a reader lets other code finish blocking first, but does no
     [600, false, 100, false],
   ] as const) {
     const { time, state, share } = shareOf()
-    let left = blocks
+    let left: number = blocks
     const block = (): void => {
       time.stall(600)
       if (--left > 0) time.after(0, block)
