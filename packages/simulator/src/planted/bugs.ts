@@ -391,6 +391,18 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [{ file: LOG_CHANGES, from: 'tail.compactedBelow(endOffset)', to: '' }],
   },
   {
+    name: 'recovered-segment-not-synced',
+    focus: 'kills',
+    what: 'Recovery after a kill does not fsync the active segment, so a power failure removes batches whose retries were acknowledged',
+    edits: [
+      {
+        file: 'storage/src/recovery/recovery.ts',
+        from: 'isActive && !this.#hasUnsyncedChanges && isDurable',
+        to: 'isActive',
+      },
+    ],
+  },
+  {
     name: 'caches-outlive-power',
     focus: 'replication',
     what: 'KIP-966: with write.caching, a replica that lost power may lead without records that it acknowledged',

@@ -3,6 +3,7 @@ import { BALANCER_SCENARIO } from '../balancer/balancer-scenario.ts'
 import { CLUSTER_SCENARIOS } from '../cluster-scenarios.ts'
 import { CONSUMER_SCENARIO } from '../consumers/consumer-scenario.ts'
 import { COPY_SCENARIO } from '../copy-scenario.ts'
+import { KILLS_SCENARIO } from '../kills-scenario.ts'
 import { LOG_SCENARIO } from '../log-scenario.ts'
 import { MISTAKES_SCENARIO } from '../mistakes/mistakes-scenario.ts'
 import { TIME_OFF_SCENARIO } from '../mistakes/time-off-scenario.ts'
@@ -22,6 +23,7 @@ export const SCENARIOS: readonly Scenario[] = [
   RESTORES_SCENARIO,
   QUEUE_SCENARIO,
   LOG_SCENARIO,
+  KILLS_SCENARIO,
   COPY_SCENARIO,
   SAFEGUARDS_SCENARIO,
   SLOW_READERS_SCENARIO,
