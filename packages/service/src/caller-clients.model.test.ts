@@ -87,8 +87,9 @@ test('a client serves one caller, stays open while it is needed, and is not used
       60,
       {
         'a request begins': [4, () => request(walk.pick(USERS))],
+        'a caller with a client sends another request': [3, () => open().length > 0 && request(walk.pick(open()).user)],
         'requests end': [
-          3,
+          6,
           () => {
             for (const one of walk.some([...lent.values()].filter(({ requests }) => requests.length > 0))) {
               one.requests.shift()!.abort()
@@ -101,18 +102,18 @@ test('a client serves one caller, stays open while it is needed, and is not used
           () => {
             for (const one of walk.some(open())) {
               const forMs = walk.pick([1_000, 5 * MINUTE_MS])
-              clients.retain(one.user, forMs)
+              for (const ms of [forMs, 0]) clients.retain(one.user, ms)
               one.retainedUntilMs = Math.max(one.retainedUntilMs, time.monotonicMs() + forMs)
             }
           },
         ],
         'a user is removed, or added again': () => {
-          const name = walk.pick(['ann', 'bob'])
+          const name = walk.pick(['ann', 'bob', 'bob', 'bob'])
           if (removed.delete(name)) return
           removed.set(name, time.monotonicMs() + MINUTE_MS)
           for (const one of lent.values()) one.mayBeClosed ||= one.user.login.user === name
         },
-        'time passes': [2, () => time.run(walk.pick([0.5, 1, 1, 9]) * MINUTE_MS)],
+        'time passes': [2, () => time.run(walk.pick([0.5, 1, 1, 10]) * MINUTE_MS)],
       },
       async () => {
         await time.settle()

@@ -46,6 +46,8 @@ class Cluster {
   )
   /** Since when the balancer has seen each stopped broker down, without a gap. */
   readonly downSinceMs = new Map<number, number>()
+  /** The partitions that the next step would move. */
+  planned: readonly Partition[] = []
   settings = SETTINGS
   nowMs = 0
   /** Until this time, only healing may start. */
@@ -55,7 +57,7 @@ class Cluster {
   balance(isRejected: () => boolean): void {
     const { nowMs, settings } = this
     if (this.partitions.some(({ move }) => move?.isOwn === false)) this.pause(60_000)
-    const { start, cancel, elect } = this.policy.decide(
+    const { start, cancel, elect, status } = this.policy.decide(
       { nowMs, snapshot: this.#snapshot(), traffic: new Map(), isOwn: (move) => this.#find(move).move!.isOwn },
       settings,
     )
@@ -65,6 +67,7 @@ class Cluster {
     }
     for (const { topic } of [...start, ...elect])
       assert.ok(!settings.excludedTopics.includes(topic === 'ta' ? 't*' : topic))
+    this.planned = status.next.map((move) => this.#find(move))
     for (const move of start) this.#assertAllowed(move)
     for (const move of cancel) this.#find(move).move = null
     for (const move of start) {
@@ -175,6 +178,12 @@ test('a replica is given up only after the failure time, balancing waits for a c
           for (const { failedLog } of partitions) if (failedLog !== null) failedLog.sinceMs = cluster.nowMs
         },
         'an operator moves a partition': () => (walk.pick(partitions).move = { to: [3, 4, 6], isOwn: false }),
+        'an operator forestalls the plan': [
+          4,
+          () =>
+            cluster.planned.length > 0 &&
+            Object.assign(walk.pick(cluster.planned), { move: { to: [3, 4, 6], isOwn: false } }),
+        ],
         'the settings change': () => {
           const change = walk.pick([
             {},

@@ -19,7 +19,7 @@ interface Process {
 }
 
 test('the lowest live broker reports each absent run once, and a document outlives the report of its end', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 400 : 20 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 800 : 40 }, async (walk) => {
     const time = new FakeTime({ isAlone: true })
     const processes = new Map<number, Process>()
     let auditRuns = new Map<string, AuditRun>()
@@ -68,11 +68,15 @@ test('the lowest live broker reports each absent run once, and a document outliv
       await runs.begin()
     }
 
+    function assertReported(): void {
+      for (const text of due()) assert.notEqual(live()[0]?.reported.has(text), false, `Nobody reports ${text}`)
+    }
+
     function check(): void {
       const byId = (some: Iterable<Process>) => new Map(Array.from(some, ({ own }) => [own.brokerId, own])) as never
       for (const { runs } of processes.values())
         runs.publish({ auditRuns, brokers: byId(processes.values()), sessions: byId(live()) })
-      for (const text of due()) assert.notEqual(live()[0]?.reported.has(text), false, `Nobody reports ${text}`)
+      assertReported()
       assert.deepEqual(
         new Set(auditRuns.keys()),
         new Set([...unexplained, ...processes.values().map(({ own }) => own.id)]),
@@ -103,7 +107,13 @@ test('the lowest live broker reports each absent run once, and a document outliv
             for (const onStored of processes.get(walk.pick(IDS))!.unstored.splice(0)) onStored()
           },
         ],
-        'time passes': [3, () => time.advance(walk.pick([1, UNRESPONSIVE_MS / 2, UNRESPONSIVE_MS - 1]))],
+        'time passes': [
+          3,
+          () => {
+            time.advance(walk.pick([1, UNRESPONSIVE_MS / 2, UNRESPONSIVE_MS - 1]))
+            assertReported()
+          },
+        ],
       },
       check,
     )

@@ -113,7 +113,8 @@ test('each step runs once, after the one before is back, and only while every pa
     let current: readonly number[] = []
 
     async function bounce(id: number): Promise<void> {
-      await time.sleep(someMs())
+      // The second broker of a host may stop only when the first is back.
+      await time.sleep(id === 5 ? 4 * someMs() : someMs())
       await cluster.stop(id, someMs())
       await time.sleep(someMs())
       await cluster.start(id, someMs())
@@ -169,6 +170,7 @@ test('each step runs once, after the one before is back, and only while every pa
       run,
       report,
     }
+    if (walk.oneIn(2, 'broker 3 is down from the start')) void cluster.stop(3, 1)
     let restart = new RollingRestart(STEPS, options)
     while (restart.pending.length > 0) {
       await time.until(restart.run()).catch((error) => assert.match(error.message, /^The command failed/, error))

@@ -16,17 +16,19 @@ test('a sync that has caught up has each record once, in the table or among the 
   await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 40 : 2 }, async (walk) => {
     await using fixture = await SyncFixture.start({ partitions: 2 })
     const expected = { orders: ['0@0'], orders_rejected: [] as string[] }
+    /** Each arrival adds a column of integers, and may put a fraction into the one before. */
+    let column = 0
     let writesUntilFailure = -1
     const store = intercepted(fixture.lake.store, async (call, what) => {
       if (!what.startsWith('put') || writesUntilFailure-- !== 0) return await call()
       if (walk.oneIn(2, 'the failed write is stored')) await call()
       throw new ObjectStoreError('The store has failed', 'unavailable')
     })
-    const start = async () =>
+    const start = async (retriesRejected = walk.oneIn(2, 'with --retry-rejected')) =>
       fixture.topicSync({
         tables: await fixture.lake.tables({ store }),
         endsCaughtUp: false,
-        retriesRejected: walk.oneIn(2, 'with --retry-rejected'),
+        retriesRejected,
       })
 
     async function cycle(sync: TopicSync): Promise<boolean> {
@@ -49,11 +51,12 @@ test('a sync that has caught up has each record once, in the table or among the 
       'records arrive': [
         3,
         () => {
+          column++
           for (const [index, log] of fixture.partitions.entries()) {
-            const value = walk.pick(['{"n":1}', '{"n":1}', '{"n":1.5}', 'no JSON'])
+            const value = walk.pick([`{"n${column}":1}`, `{"n${column}":1.5}`, 'no JSON'])
             expected.orders.push(`${index}@${log.end}`)
             expected[value === 'no JSON' ? 'orders_rejected' : 'orders'].push(`${index}@${log.end + 1}`)
-            log.append([{ n: 2 }, value])
+            log.append([{ [`n${column + 1}`]: 2 }, value])
           }
         },
       ],
@@ -62,7 +65,8 @@ test('a sync that has caught up has each record once, in the table or among the 
       'the store will fail a write': () => (writesUntilFailure = walk.pick([0, 1, 2, 3, 4, 5])),
     })
     writesUntilFailure = -1
-    for (let cycles = 0; !(await fixture.until(cycle(syncs[0]!))); cycles++) assert.ok(cycles < 4, 'The sync is stuck')
+    for (const sync of [syncs[0]!, await start(true)])
+      for (let cycles = 0; !(await fixture.until(cycle(sync))); cycles++) assert.ok(cycles < 20, 'The sync is stuck')
     assert.deepEqual(await recordsIn('orders_rejected'), expected.orders_rejected.toSorted())
   })
 })

@@ -138,13 +138,7 @@ test('a stray is removed exactly when confirmed metadata proves it obsolete, or 
         'the moved replicas catch up': [
           2,
           () => {
-            const moved = world.with('moving')
-            for (const topic of moved) topic.fate = 'moved'
-            if (!walk.oneIn(2, 'and fall behind during the confirmation')) return
-            world.duringConfirmation = () => {
-              for (const topic of moved) topic.fate = 'moving'
-              one.publish(world.metadata())
-            }
+            for (const topic of world.with('moving')) topic.fate = 'moved'
           },
         ],
         'the metadata can be confirmed': () => {
@@ -161,7 +155,14 @@ test('a stray is removed exactly when confirmed metadata proves it obsolete, or 
           topic.isRemoved = topic.fate !== 'hosted'
         },
       },
-      () => world.check(),
+      () => {
+        const isRace = walk.oneIn(3, 'moved replicas fall behind during the next confirmation')
+        world.duringConfirmation = () => {
+          for (const topic of isRace ? world.with('moved') : []) topic.fate = 'moving'
+          one.publish(world.metadata())
+        }
+        return world.check()
+      },
     )
     await one.time.run(one.config.int('log.segment.delete.delay.ms'))
     assert.deepEqual(world.copies(/-delete$/), [])

@@ -1,0 +1,63 @@
+/** Groups of input lines are stored, rejected or time out in any order. The user decides by the final message what a second run sends. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
+import { eachWalk } from '@ottla/base/testing/walk.ts'
+import { DeliveryTimeoutError } from '@ottla/client/errors'
+import { type RecordOutcomes, RejectedBatchError } from '@ottla/client/producer'
+import { ProtocolError } from '@ottla/protocol'
+import { SentLines } from './sent-lines.ts'
+
+const FAILURES = [
+  { name: 'Not stored', error: new RangeError('Invalid') },
+  { name: 'Not stored', error: new RejectedBatchError('INVALID_RECORD') },
+  { name: 'possibly stored', error: new ProtocolError('INVALID_RECORD') },
+  { name: 'possibly stored', error: new DeliveryTimeoutError('Timed out') },
+]
+
+function linesAfter(label: string, message: string): number[] {
+  const ranges = new RegExp(`${label}: lines? (.*)`).exec(message)?.[1]?.split(', ') ?? []
+  return ranges.flatMap((range) => {
+    const [first, last = first] = range.split('-').map(Number) as [number, number?]
+    return Array.from({ length: last - first + 1 }, (_, index) => first + index)
+  })
+}
+
+test('the message names exactly the lines that are not stored, and those that may be, and a wait ends with the last outcome', async () => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 400 : 20 }, async (walk) => {
+    const sent = new SentLines()
+    sent.add([1, 2]).stored(2)
+    const fates = ['no line', 'stored', 'stored']
+    const pending: { line: number; index: number; outcomes: RecordOutcomes }[] = []
+    const linesThatAre = (fate: string) => fates.flatMap((one, line) => (one === fate ? [line] : []))
+    for (let group = 0; group < 6; group++) {
+      // An empty line has no record.
+      if (walk.oneIn(2, 'an empty line')) fates.push('empty')
+      const lines = [0, 1, 2].map(() => fates.push('pending') - 1)
+      const outcomes = sent.add(lines)
+      pending.push(...lines.map((line, index) => ({ line, index, outcomes })))
+    }
+    const ended: number[] = []
+    for (const pendingMax of [5, 0]) void sent.settled({ pendingMax }).then(() => ended.push(pending.length))
+    const time = new FakeTime({ isAlone: true })
+    await walk.take(
+      pending.length,
+      {
+        'a line gets its outcome': () => {
+          const { line, index, outcomes } = pending.splice(walk.random.below(pending.length), 1)[0]!
+          const failure = walk.pick([null, ...FAILURES])
+          fates[line] = failure?.name ?? 'stored'
+          if (failure === null) outcomes.stored(1)
+          else outcomes.failed(index, failure.error)
+        },
+      },
+      () => time.settle(),
+    )
+    const { message } = sent.failure({ ended: null, nextLine: null, advice: '' }) as Error
+    for (const { name } of FAILURES) assert.deepEqual(linesAfter(name, message), linesThatAre(name))
+    const first = Math.min(...FAILURES.flatMap(({ name }) => linesThatAre(name)))
+    assert.match(message, new RegExp(`^Line ${first}: .*\n(At least )?${linesThatAre('stored').length} of 20 records`))
+    assert.deepEqual(ended, [5, 0])
+  })
+})
