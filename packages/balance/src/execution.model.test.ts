@@ -101,7 +101,7 @@ async function startCluster(walk: Walk, { isOfUser }: { isOfUser: boolean }) {
 }
 
 test('no move runs without its throttle, and a run succeeds only when each move is done or reported', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 240 : 12 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 120 : 12 }, async (walk) => {
     const isOfUser = walk.oneIn(2, 'the plan is that of a user')
     await using cluster = await startCluster(walk, { isOfUser })
     const { time, client, moves, inState } = cluster

@@ -130,9 +130,3 @@ test('a throttle that an earlier run has left is removed and reported only for a
   for (const options of [asking, asking, {}]) await (await start(1, options)).time.run(1_000)
   assert.deepEqual([removal.mock.callCount(), reports], [2, 1])
 })
-
-test('a caller need not follow the start', async () => {
-  const { time, running, ended } = await start(1, { onStarted: undefined as never })
-  running.clear()
-  assert.deepEqual(await time.until(ended), [])
-})

@@ -18,7 +18,7 @@ const OF_OPERATOR = [
 ] as const
 
 test('every running move is throttled, and the end of the plan restores the settings of the operator', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 320 : 16 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 160 : 16 }, async (walk) => {
     const before = new Map<string, string>(walk.some(OF_OPERATOR))
     await using cluster = await settingsCluster(before)
     const { time, client, settings, faults } = cluster

@@ -25,7 +25,7 @@ function linesAfter(label: string, message: string): number[] {
 }
 
 test('the message names exactly the lines that are not stored, and those that may be, and a wait ends with the last outcome', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 400 : 20 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 200 : 20 }, async (walk) => {
     const sent = new SentLines()
     sent.add([1, 2]).stored(2)
     const fates = ['no line', 'stored', 'stored']

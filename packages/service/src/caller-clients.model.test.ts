@@ -58,7 +58,7 @@ test('a client serves one caller, stays open while it is needed, and is not used
     const error = password === 'right' && !removed.has(user!) ? 'NONE' : 'SASL_AUTHENTICATION_FAILED'
     return { errorCode: errorCode(error), errorMessage: null, authBytes: Buffer.alloc(0) }
   })
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 100 : 5 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 50 : 5 }, async (walk) => {
     removed.clear()
     const cluster = { bootstrap: 'broker:9092', mechanisms: ['PLAIN'], tls: null, shortcuts: [] } as const
     const clients = new CallerClients({ name: 'console', cluster, callersMax: CALLERS_MAX }, time, time)

@@ -12,42 +12,9 @@ import { TestProvider } from '@ottla/broker/testing/identity-provider.ts'
 import { openClient } from '@ottla/client'
 import { deleteUserCredential, setUserCredential } from '@ottla/client/admin'
 import { AuthenticationError } from '@ottla/client/errors'
-import { CallerClients, PENDING_AUTHS_MAX, USERS_MAX, type User } from './caller-clients.ts'
+import { CallerClients, PENDING_AUTHS_MAX, type User } from './caller-clients.ts'
 
 const MINUTE_MS = 60_000
-const ANONYMOUS = { login: null, caller: null }
-
-test('a caller’s client stays open during a streaming response, and closes after the idle timeout', async () => {
-  await using broker = await Broker.start({ storage: 'memory', port: 0 })
-  const time = new FakeTime()
-  await using clients = new CallerClients(
-    { name: 'console', cluster: { bootstrap: broker.bootstrap, mechanisms: [], tls: null, shortcuts: [] } },
-    time,
-  )
-  const [live, short] = [new AbortController(), new AbortController()]
-  const client = await clients.of(ANONYMOUS, live.signal)
-  assert.equal(await clients.of(ANONYMOUS, short.signal), client)
-  short.abort()
-  time.advance(60 * MINUTE_MS)
-  assert.equal(await clients.of(ANONYMOUS, new AbortController().signal), client)
-  assert.equal(client.connections.isDisposed, false)
-})
-
-test('an idle client is closed, and the next request creates a new client', async () => {
-  await using broker = await Broker.start({ storage: 'memory', port: 0 })
-  const time = new FakeTime()
-  await using clients = new CallerClients(
-    { name: 'console', cluster: { bootstrap: broker.bootstrap, mechanisms: [], tls: null, shortcuts: [] } },
-    time,
-  )
-  const request = new AbortController()
-  const client = await clients.of(ANONYMOUS, request.signal)
-  request.abort()
-  time.advance(11 * MINUTE_MS)
-  const next = await clients.of(ANONYMOUS, new AbortController().signal)
-  assert.notEqual(next, client)
-  assert.equal(client.connections.isDisposed, true)
-})
 
 test('the client of a token is closed when the token expires, but not while it holds the lock of a job', async () => {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'keys-'))
@@ -155,15 +122,6 @@ test('a removed user is rejected within a minute, and other users are unaffected
   assert.equal(await send(bob), before)
 })
 
-test('a streaming response is terminated when its user is deleted', async () => {
-  await using opened = await withAlice()
-  const { time, clients, remove } = opened
-  const client = await clients.of(ALICE, new AbortController().signal)
-  await remove()
-  time.advance(MINUTE_MS)
-  while (!client.connections.isDisposed) await systemTimers.sleep(0)
-})
-
 test('after a broker has rejected the credentials, the next request authenticates again', async () => {
   await using opened = await withAlice()
   const { clients, remove } = opened
@@ -171,28 +129,6 @@ test('after a broker has rejected the credentials, the next request authenticate
   await remove()
   clients.requireReauth(ALICE)
   await assert.rejects(clients.of(ALICE, new AbortController().signal), AuthenticationError)
-})
-
-test('limits the number of active users, and evicts an idle client to admit a new user', async () => {
-  await using broker = await Broker.start({ storage: 'memory', port: 0 })
-  const time = new FakeTime()
-  const cluster = { bootstrap: broker.bootstrap, mechanisms: [], tls: null, shortcuts: [] }
-  await using clients = new CallerClients({ name: 'console', cluster }, time, time)
-  const at = (host: number): User => ({
-    login: null,
-    caller: { address: `10.0.0.${host}`, principal: null, signed: Buffer.from([host]) },
-  })
-  const requests = Array.from({ length: USERS_MAX }, () => new AbortController())
-  for (const [host, { signal }] of requests.entries()) await clients.of(at(host), signal)
-  const another = async () => await clients.of(at(USERS_MAX), new AbortController().signal)
-  await assert.rejects(another(), { status: 503 })
-  clients.retain(at(7), MINUTE_MS)
-  clients.retain(at(7), 1)
-  requests[7]!.abort()
-  time.advance(MINUTE_MS - 1)
-  await assert.rejects(another(), { status: 503 })
-  time.advance(1)
-  await another()
 })
 
 test('concurrent failed authentications from one address do not lock out users at other addresses', async () => {

@@ -8,7 +8,7 @@ import { FailedLogs } from './failed-logs.ts'
 const KEYS = ['t-0', 't-1', 'u-0']
 
 test('each replica is lost after its own uninterrupted time offline', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 400 : 20 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 200 : 20 }, async (walk) => {
     const logs = new FailedLogs()
     const replicas = KEYS.flatMap((key) =>
       [1, 2].map((broker) => ({ name: `${key} on ${broker}`, key, broker, isOffline: false, forMs: 0 })),

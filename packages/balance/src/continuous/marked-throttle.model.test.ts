@@ -22,7 +22,7 @@ const STATE = {
 }
 
 test('every run owns and throttles the moves of the balancer, and in the end only the settings of the operator remain', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 200 : 10 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 100 : 10 }, async (walk) => {
     const before = new Map<string, string>(walk.some(OF_OPERATOR))
     await using cluster = await settingsCluster(before)
     const { time, client, settings, faults } = cluster

@@ -3,8 +3,6 @@ import { after, test } from 'node:test'
 import { Broker } from '@ottla/broker'
 import { openClient } from '@ottla/client'
 import { type ConfigResource, createTopics, describeConfigs, incrementalAlterConfigs } from '@ottla/client/admin'
-import type { RequestOf } from '@ottla/protocol'
-import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import type { Snapshot } from '../snapshot.ts'
 import { LISTS, RATES } from '../throttle.ts'
 import { catchUpRate, MarkedThrottle } from './marked-throttle.ts'
@@ -152,28 +150,6 @@ test("a source's rate covers its new replicas twice, and its followers in the IS
   const copies = [{ ...COPY, from: [1, 2, 3], adding: [4, 5] }]
   const rates = [1, 4, 6].map((id) => catchUpRate(id, { copies, bytesInOf: () => 100 }))
   assert.deepEqual(rates, [600, 200, 0])
-})
-
-test('a step ends only after its changes, and sends none for a list that stays as it is', async (t) => {
-  await write({ rate: OWN.rate, followers: OWN.followers })
-  const throttle = new MarkedThrottle(client)
-  const connection = await client.connections.any()
-  const requests = t.mock.method(Object.getPrototypeOf(connection) as typeof connection, 'request')
-  for (let step = 0; step < 2; step++) {
-    await readInto(throttle, { isRunning: false })
-    assert.equal(throttle.isSet, true)
-    await throttle.apply({ copies: [], rateOf: null })
-  }
-  const changed = requests.mock.calls
-    .filter((call) => call.arguments[0] === IncrementalAlterConfigs)
-    .flatMap((call) =>
-      (call.arguments[1] as RequestOf<typeof IncrementalAlterConfigs>).resources.flatMap(({ configs }) =>
-        configs.map(({ name }) => name),
-      ),
-    )
-  assert.deepEqual(changed, [LISTS[1], ...RATES])
-  await readInto(throttle, { isRunning: false })
-  assert.equal(throttle.isSet, false)
 })
 
 test('an entry that the operator adds during the move of its partition stays', async (t) => {

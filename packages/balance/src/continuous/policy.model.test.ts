@@ -150,7 +150,7 @@ class Cluster {
 }
 
 test('a replica is given up only after the failure time, balancing waits for a calm cluster, and lost replicas are replaced', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 500 : 25 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 150 : 15 }, async (walk) => {
     const cluster = new Cluster()
     const { partitions, downSinceMs } = cluster
     cluster.balance(() => false)

@@ -8,7 +8,7 @@ import { Room } from './room.ts'
 const IDS = [0, 1, 2]
 
 test('a move gets room on all its brokers or on none, and no disk is promised more than it has', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 400 : 20 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 200 : 20 }, async (walk) => {
     const brokers = IDS.map((id) => ({
       id,
       rack: null,

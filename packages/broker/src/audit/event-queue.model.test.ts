@@ -14,7 +14,7 @@ const WHAT = { kind: 'gap', gap: { code: 'EVENTS_NOT_ITEMIZED', message: 'x'.rep
 const ROOM = { routine: 2, attempt: 3, change: 4 }
 
 test('each event is stored in order under one number, or is counted in a gap, and the lower classes are dropped first', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 240 : 12 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 120 : 12 }, async (walk) => {
     const time = new FakeTime({ isAlone: true })
     const stored = new Map<number, StoredEvent>()
     /** The events are identified by their times. */

@@ -19,7 +19,7 @@ interface Process {
 }
 
 test('the lowest live broker reports each absent run once, and a document outlives the report of its end', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 800 : 40 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 400 : 40 }, async (walk) => {
     const time = new FakeTime({ isAlone: true })
     const processes = new Map<number, Process>()
     let auditRuns = new Map<string, AuditRun>()

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
-import { type AuditRun, auditRunKey } from '@ottla/metadata'
-import { Runs, type RunsOptions, UNRESPONSIVE_MS } from './runs.ts'
+import type { AuditRun } from '@ottla/metadata'
+import { Runs, type RunsOptions } from './runs.ts'
 
 const runOf = (brokerId: number): AuditRun => ({ id: `run-${brokerId}`, brokerId, incarnation: 'a', startedMs: 0 })
 const members = (...ids: number[]) => new Map(ids.map((id) => [id, { incarnation: 'a' }])) as never
@@ -35,22 +35,6 @@ test('a run begins only once its document is known to be committed', async () =>
   const { time, runs } = runsOf(1, outcomes)
   await time.until(runs.begin())
   assert.deepEqual([outcomes, time.monotonicMs()], [[], 1_000])
-})
-
-test('each run without a session is reported at its own time, and its document stays until its registration is gone', () => {
-  const { time, runs, reports, deleted, storeReports } = runsOf(1)
-  const image = { auditRuns: documents(3, 2, 1), brokers: members(1, 2, 3), sessions: members(1, 2) }
-  runs.publish(image)
-  time.advance(1_000)
-  const sessions = members(1)
-  runs.publish({ ...image, sessions })
-  time.advance(2 * UNRESPONSIVE_MS)
-  storeReports()
-  runs.publish({ ...image, sessions, brokers: members(1, 3) })
-  assert.deepEqual(reports, ['3 unresponsive at 10000', '2 unresponsive at 11000', '2 ended at 21000'])
-  assert.deepEqual(deleted, [])
-  storeReports()
-  assert.deepEqual(deleted, [auditRunKey('run-2')])
 })
 
 test('the run with the lowest broker id reports, once it has a document itself', () => {

@@ -12,9 +12,10 @@ const NAMES = ['t', 'u']
 const PATHS = ['/a', '/b']
 
 test('a partition has exactly its acknowledged records, none of an earlier topic, and one directory', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 120 : 6 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 60 : 6 }, async (walk) => {
     const one = new PartitionsFixture({ seed: `${walk.seed}`, paths: PATHS, syncDelayMs: (random) => random.below(3) })
     const { time, disk } = one
+    const deleteDelayMs = one.config.int('log.segment.delete.delay.ms')
     /** `counts` has the number of acknowledged records in each partition. */
     const topics = new Map<string, { readonly id: string; readonly counts: number[] }>()
     const metadata = () => Array.from(topics, ([name, { id, counts }]) => ({ id, name, partitions: counts.length }))
@@ -22,6 +23,12 @@ test('a partition has exactly its acknowledged records, none of an earlier topic
     /** Whether a process has ended before it could have finished a deletion. The next one preserves what it finds. */
     let mayHaveStrays = false
     let isDeleting = false
+
+    function create(): void {
+      const name = walk.pick(NAMES)
+      isDeleting ||= topics.has(name)
+      topics.set(name, { id: `${name}${created++}`, counts: [0] })
+    }
 
     /** Waits until the partitions are online, checks them, and adds a record to each. */
     async function produce(): Promise<void> {
@@ -39,23 +46,31 @@ test('a partition has exactly its acknowledged records, none of an earlier topic
       }
     }
 
-    await one.open([])
+    await one.openProcess([])
     disk.syncAll()
     await walk.take(
       25,
       {
-        'a topic is created, in place of any with its name': [
-          3,
-          () => {
-            const name = walk.pick(NAMES)
-            isDeleting ||= topics.has(name)
-            topics.set(name, { id: `${name}${created++}`, counts: [0] })
+        'a topic is created, in place of any with its name': create,
+        'a topic with checkpointed records is replaced': [
+          2,
+          async () => {
+            await produce()
+            await time.run(one.config.int('replica.high.watermark.checkpoint.interval.ms'))
+            create()
           },
         ],
         'a topic gets another partition': [2, () => topics.get(walk.pick(NAMES))?.counts.push(0)],
         'a topic is deleted': () => {
           if (topics.delete(walk.pick(NAMES))) isDeleting = true
         },
+        'a topic is replaced while its directory cannot be renamed': async () => {
+          await produce()
+          for (const path of PATHS)
+            for (const name of NAMES) disk.failNext({ operation: 'rename', path: `${path}/${name}-0`, code: 'EPERM' })
+          create()
+        },
+        'the delay of removals passes': () => time.run(deleteDelayMs),
         'records are produced': [3, produce],
         'the disk will fail one': [
           2,
@@ -65,11 +80,13 @@ test('a partition has exactly its acknowledged records, none of an earlier topic
           2,
           async () => {
             disk.forgetFaults()
+            if (walk.oneIn(2, 'a write and')) await produce()
             const end = walk.pick(['stop', 'killProcess', 'crash'])
             if (end === 'stop') await one.stop()
             else disk[end]()
+            if (walk.oneIn(2, 'and misses the creation of')) create()
             mayHaveStrays ||= isDeleting
-            await one.open(metadata())
+            await one.openProcess(metadata())
           },
         ],
       },
@@ -79,7 +96,7 @@ test('a partition has exactly its acknowledged records, none of an earlier topic
       },
     )
     await produce()
-    await time.run(2 * one.config.int('log.segment.delete.delay.ms'))
+    await time.run(2 * deleteDelayMs)
     const found = PATHS.flatMap((path) => one.names(path)).filter((name) => !mayHaveStrays || !name.endsWith('-stray'))
     const wanted = [...topics].flatMap(([name, { counts }]) => counts.map((_, index) => `${name}-${index}`))
     assert.deepEqual([found.toSorted(), one.failures], [wanted.toSorted(), []])

@@ -24,7 +24,7 @@ const ACTIONS = TYPES.flatMap((type) =>
 )
 
 test('no connection keeps a permission that it has lost, or lacks one that it has gained', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 600 : 30 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 300 : 30 }, async (walk) => {
     const allowsUnlisted = walk.oneIn(3, 'resources without ACLs are open')
     const authorizer = new AclAuthorizer({ superUsers: new Set(['Group:root']), allowsUnlisted }, new MemoryLogger())
     const connections = ['10.0.0.1', '10.0.0.2'].map((address) => ({

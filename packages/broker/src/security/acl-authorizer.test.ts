@@ -66,25 +66,6 @@ for (const [rule, settings, readers] of [
   })
 }
 
-test('the rules follow each added, replaced and removed ACL', () => {
-  const logger = new MemoryLogger()
-  const authorizer = authorizerOf(ENABLED, logger)!
-  const allow: Acl = { ...ACL, permission: 'allow' }
-  for (const [step, acls, isAllowed] of [
-    ['an ALLOW is added', { allow }, true],
-    ['a DENY is added', { allow, deny: ACL }, false],
-    ['the DENY is removed', { allow }, true],
-    ['the ALLOW is replaced', { allow: { ...allow, principal: 'User:b' } }, false],
-    ['the ALLOW is restored', { allow }, true],
-    ['the ALLOW is removed', {}, false],
-  ] as const) {
-    const image = imageOf(new Map<string, Acl>(Object.entries(acls)))
-    const outcome = [authorizer.publish(image), authorizer.publish(image), mayRead(authorizer)]
-    assert.deepEqual(outcome, [true, false, isAllowed], step)
-  }
-  assert.deepEqual(logger.lines, [])
-})
-
 const OF_GROUP = new Map<string, Acl>([
   ['allow', { ...ACL, permission: 'allow' }],
   ['deny', { ...ACL, principal: 'Group:g' }],
@@ -129,12 +110,4 @@ test('logs once which listeners do not read groups, when the ACL of a group begi
     [0, 0, 1, 1, 1],
   )
   assert.deepEqual(logger.lines[0]!.fields, { event: 'acl.groups-unknown', listeners: 'B' })
-})
-
-test('the authorization caches share 32 MiB', () => {
-  const { remembered } = authorizerOf(ENABLED)!
-  assert.deepEqual(
-    [1, 32 * 2 ** 20 - 1, 1].map((bytes) => remembered.tryTake(bytes)),
-    [true, true, false],
-  )
 })

@@ -8,6 +8,8 @@ import type { BrokerConfig } from '@ottla/config'
 import { emptyImage, type MetadataImage, type TopicImage } from '@ottla/metadata'
 import { OpenSegments, TailBudget } from '@ottla/storage'
 import { type TestBatch, testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { ProcessDisk } from '@ottla/storage/testing/process-disk.ts'
+import { ProcessTimers } from '@ottla/storage/testing/process-timers.ts'
 import { PromiseWaiter } from '../partition/leader/acknowledgements.ts'
 import type { Partition } from '../partition/partition.ts'
 import { Partitions, type PartitionsOptions } from '../partition/partitions.ts'
@@ -75,6 +77,7 @@ export class PartitionsFixture {
   image = emptyImage
   /** The parts of each published image besides its topics and settings. */
   baseImage = emptyImage
+  #process: { readonly disk: ProcessDisk; readonly timers: ProcessTimers } | null = null
   readonly #journalRandom = seededRandom('keys')
 
   constructor({ paths = ['/data'], seed = '1', syncDelayMs }: PartitionsFixtureOptions = {}) {
@@ -151,6 +154,14 @@ export class PartitionsFixture {
     this.publish(topics)
     await this.until(this.partitions.opened())
     await this.until(this.partitions.renameStrays())
+  }
+
+  /** Like `open`, but the instance of the previous call no longer runs its timers or reaches the disk, as after a real kill. */
+  openProcess(topics: readonly TestTopic[]): Promise<void> {
+    this.#process?.disk.end()
+    this.#process?.timers.end()
+    this.#process = { disk: new ProcessDisk(this.disk), timers: new ProcessTimers(this.time) }
+    return this.open(topics, { ...this.#process, random: this.random })
   }
 
   async stop(): Promise<void> {

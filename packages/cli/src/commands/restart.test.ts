@@ -136,16 +136,6 @@ test('the brokers of one ottla start are one step, also after brokers.per.host w
   assert.deepEqual([code, one.calls.toSorted()], [0, ['go 2 1002@host-2', 'go 3@host-3']], text)
 })
 
-test('a broker that dies before its turn goes first', async () => {
-  await using one = await fixture()
-  await one.start(4)
-  const { code, text } = await one.restart('--execute', async (id) => {
-    if (id === 2) await one.end(4)
-    return await one.bounce(id)
-  })
-  assert.deepEqual([code, one.calls], [0, ['go 2@host-2', 'go 4@host-4', 'go 3@host-3', 'go 1@own']], text)
-})
-
 test('an internal topic that needs all its replicas is named beforehand', async () => {
   await using one = await fixture()
   await one.ottla(

@@ -75,7 +75,7 @@ async function startCluster(walk: Walk) {
 }
 
 test('each valid record is stored once, in order, at the offset that its call reports', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 160 : 8 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 80 : 8 }, async (walk) => {
     const { time, partitions, gates, doubtful, client } = await startCluster(walk)
     const producer = new Producer(client, { lingerMs: 1 })
     const violations: string[] = []

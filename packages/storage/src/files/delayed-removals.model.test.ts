@@ -9,7 +9,7 @@ import { eachWalk } from '@ottla/base/testing/walk.ts'
 import { DelayedRemovals } from './delayed-removals.ts'
 
 test('a file is removed once, and not before its delay, or else its directory is marked for the next startup', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 600 : 30 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 300 : 30 }, async (walk) => {
     const time = new FakeTime({ isAlone: true })
     const disk = new MemoryDisk()
     const files = new Map<

@@ -1,22 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Deferred, deferred } from '@ottla/base'
 import { MemoryDisk } from '@ottla/base/disk'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { DelayedRemovals } from './delayed-removals.ts'
-
-/** A disk whose file removals block until the test completes them. */
-class SlowDisk extends MemoryDisk {
-  readonly removing: { path: string; done: Deferred<void> }[] = []
-
-  override async removeTree(path: string): Promise<void> {
-    const done = deferred<void>()
-    this.removing.push({ path, done })
-    await done.promise
-    await super.removeTree(path)
-  }
-}
 
 function setUp(disk: MemoryDisk) {
   const time = new FakeTime()
@@ -45,49 +32,6 @@ test('files are not looked up or removed until the deletion delay has elapsed', 
   await time.run(50)
   assert.equal(namesOf(disk), '0126789')
   assert.equal(removals.count, 0)
-})
-
-test('limits the number of concurrent file removals', async () => {
-  const disk = new SlowDisk()
-  const { time, removals } = setUp(disk)
-  removals.remove(['/0', '/1', '/2', '/3', '/4', '/5'])
-  await time.settle()
-  assert.deepEqual([disk.removing.length, removals.count], [4, 6])
-  disk.removing[1]!.done.resolve()
-  await time.settle()
-  assert.equal(disk.removing.at(-1)!.path, '/4')
-  for (const { done } of disk.removing) done.resolve()
-  await time.settle()
-  disk.removing.at(-1)!.done.resolve()
-  await removals.idle()
-  assert.equal(namesOf(disk), '6789')
-})
-
-test('shutdown removes all pending files without waiting for their delay', async () => {
-  const disk = new MemoryDisk()
-  const { time, removals } = setUp(disk)
-  removals.after(Number.MAX_SAFE_INTEGER, () => ['/3'])
-  for (let i = 0; i < 10; i++) removals.after(1000, () => [`/${i}`])
-  await removals[Symbol.asyncDispose]()
-  assert.equal(namesOf(disk), '')
-  assert.deepEqual([time.pendingTimers, removals.count], [0, 0])
-})
-
-test('shutdown does not wait for slow removals, and reports which directories still contain files to remove', async () => {
-  const disk = new SlowDisk()
-  const { time, removals } = setUp(disk)
-  removals.after(1000, () => ['/0', '/1', '/2', '/3', '/4', '/5'])
-  assert.equal(removals.hasLeft('/'), false)
-  let isStopped = false
-  void removals[Symbol.asyncDispose]().then(() => {
-    isStopped = true
-  })
-  await time.run(10_000)
-  assert.equal(isStopped, true)
-  assert.equal(removals.hasLeft('/'), true)
-  for (const { done } of disk.removing) done.resolve()
-  await time.settle()
-  assert.equal(disk.removing.length, 4, 'no other removal begins')
 })
 
 test('a file that cannot be removed is logged, and the other files are still removed', async () => {

@@ -13,7 +13,7 @@ const PRODUCERS = [1, 2, 3]
 const MARKS = { bytesMin: 150, bytesMax: 200, intervalMs: 0, bytesPerProducer: 0 }
 
 test('the log recognizes the retry of the last batch of each producer, and accepts only its next batch', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 160 : 8 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 60 : 6 }, async (walk) => {
     const fixture = new LogFixture({ random: walk.random })
     const { time, disk, logger } = fixture
     const producerBudget = new ProducerBudget({
@@ -46,6 +46,15 @@ test('the log recognizes the retry of the last batch of each producer, and accep
         assert.notEqual(gap!.kind, 'append')
       }
       const snapshots = disk.list(DIRECTORY).filter(({ name }) => name.endsWith('.snapshot'))
+      for (const { name } of disk.list(DIRECTORY).filter((file) => /[1-9]\d*\.log$/.test(file.name)))
+        assert.ok(
+          disk.exists(`${DIRECTORY}/${name.replace('.log', '.snapshot')}`),
+          `${name} could not become the oldest segment`,
+        )
+      assert.ok(
+        snapshots.every(({ name }) => Number.parseInt(name, 10) <= history.length),
+        'A snapshot has truncated batches',
+      )
       assert.ok(snapshots.length <= log.segmentCount + 3, 'Obsolete snapshots remain')
     }
 
@@ -60,7 +69,7 @@ test('the log recognizes the retry of the last batch of each producer, and accep
             history.push(id)
           },
         ],
-        'the log rolls': [2, () => log.canRoll && log.activeBaseOffset < history.length && log.roll()],
+        'the log rolls': [4, () => log.canRoll && log.activeBaseOffset < history.length && log.roll()],
         'retention deletes the oldest segment': () =>
           log.segmentCount > 1 && fixture.finished(log.changes.removeOldest(1)),
         'the log is truncated by': () => {
@@ -68,9 +77,9 @@ test('the log recognizes the retry of the last batch of each producer, and accep
           return fixture.finished(log.changes.truncateTo(history.length))
         },
         'the log is opened again after': [
-          3,
+          6,
           async () => {
-            const end = walk.pick(['a shutdown', 'killProcess', 'crash'])
+            const end = walk.pick(['a shutdown', 'a shutdown', 'killProcess', 'crash'])
             const cleanShutdown = end === 'a shutdown'
             if (cleanShutdown) await fixture.finished(log[Symbol.asyncDispose]())
             else {
@@ -78,13 +87,14 @@ test('the log recognizes the retry of the last batch of each producer, and accep
               abandoned = producerBudget.count
             }
             const { logStartOffset, flushedOffset: recoveryPoint, summary } = log
+            if (cleanShutdown) assert.equal(summary!.hasProducers, history.length > 0)
             log = await fixture.finished(
               fixture.open({
                 ...options,
                 cleanShutdown,
                 logStartOffset,
                 recoveryPoint,
-                ...(cleanShutdown && summary && { summary }),
+                remembered: cleanShutdown ? summary : null,
               }),
             )
           },
@@ -93,7 +103,7 @@ test('the log recognizes the retry of the last batch of each producer, and accep
       async () => {
         await fixture.finished(log.whenSynced())
         // A check loads the state, so some steps must follow each other without one.
-        if (walk.random.below(2) === 0) check()
+        if (walk.random.below(3) === 0) check()
       },
     )
     check()

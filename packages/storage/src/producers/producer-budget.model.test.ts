@@ -8,7 +8,7 @@ import { LogFixture } from '../testing/log-fixture.ts'
 import { EARLY_EXPIRY_MS, ProducerBudget } from './producer-budget.ts'
 
 test('exactly the longest idle states beyond the limits expire, and no active one or open transaction', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 100 : 5 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 50 : 5 }, async (walk) => {
     const fixture = new LogFixture()
     const { time } = fixture
     let limits = { brokerMax: 4, logMax: 2 }

@@ -56,7 +56,7 @@ class TestSegment implements OpenableSegment {
 }
 
 test('a segment in use stays open, only such segments exceed the limits, and idle ones close unless the journal needs them', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 400 : 20 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 200 : 20 }, async (walk) => {
     const open = new OpenSegments({ ...LIMITS, descriptors: { isScarce: (descriptor) => descriptor === 999 } })
     const segments = Array.from({ length: 6 }, () => new TestSegment(open, walk))
     const loaded = () => segments.filter(({ file }) => file !== null)

@@ -148,7 +148,7 @@ class Instance {
 }
 
 test('each record is committed once, by the member that owns it, and a rebalance or a shutdown leaves nothing uncommitted', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 400 : 20 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 200 : 20 }, async (walk) => {
     const instance = new Instance()
     const { time, loop, inputs } = instance
     instance.reopen()

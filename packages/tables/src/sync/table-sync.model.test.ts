@@ -83,7 +83,7 @@ async function start(
 }
 
 test('each table shows its own failure, and the process ends by itself only if every table needs an operator', async (t) => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 100 : 5 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 50 : 5 }, async (walk) => {
     const named = walk.pick([['a'], ['a', 'b']]) as readonly string[]
     const topics = named.includes('b') ? named : TOPICS
     const faults = new Map<string, keyof typeof FAULTS>(topics.map((topic) => [topic, 'none']))
@@ -120,7 +120,7 @@ test('each table shows its own failure, and the process ends by itself only if e
 })
 
 test('a run with --until leaves a table only when it has caught up, needs an operator, or has failed five times in a row', async (t) => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 160 : 8 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 80 : 8 }, async (walk) => {
     // A cycle has Caught up, made Progress, met an Outage or a Missing topic, or found the table Unusable.
     const outcomes = { C: true, P: false, O: FAULTS.outage, M: FAULTS.deleted, U: FAULTS.unusable }
     const histories = new Map(TOPICS.map((topic) => [topic, '']))

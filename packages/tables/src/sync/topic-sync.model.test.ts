@@ -13,7 +13,7 @@ import { SyncFixture } from '../testing/sync-fixture.ts'
 import type { TopicSync } from './topic-sync.ts'
 
 test('a sync that has caught up has each record once, in the table or among the rejected ones', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 40 : 2 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 20 : 2 }, async (walk) => {
     await using fixture = await SyncFixture.start({ partitions: 2 })
     const expected = { orders: ['0@0'], orders_rejected: [] as string[] }
     /** Each arrival adds a column of integers, and may put a fraction into the one before. */

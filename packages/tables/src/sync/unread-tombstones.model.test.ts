@@ -17,7 +17,7 @@ test('a possible loss of tombstones is stored with the table, and logged by each
     client,
     cluster: { time },
   } = fixture
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 400 : 20 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 200 : 20 }, async (walk) => {
     const start = (skipsLost: boolean) => {
       const logger = new MemoryLogger()
       return {

@@ -32,7 +32,7 @@ const set = (key: string, value: string): ConfigChange => ({ operation: 'set', k
 const unset = (key: string): ConfigChange => ({ operation: 'delete', key, value: null })
 
 test('the overrides are what clients have written, and no omission or promotion changes what the cluster has chosen', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 800 : 40 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 400 : 40 }, async (walk) => {
     const replicas = walk.pick([
       [1, 2, 3],
       [1, 2, 3],

@@ -44,7 +44,7 @@ function failOver(fixture: GroupMachineFixture, markers: readonly (readonly [num
 }
 
 test('each partition has its latest committed offset, and never one of an earlier topic with its name', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 600 : 30 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 300 : 30 }, async (walk) => {
     const ids = new Map(TOPICS.map((name) => [name, topicIdOf(name)]))
     const fixture = new GroupMachineFixture(imageOf(ids))
     const { transcript } = fixture

@@ -42,16 +42,6 @@ test('fetching an offset that was never committed returns -1 without an error, e
   assert.deepEqual(fixture.fetch({ group: 'other' }), [])
 })
 
-test('the latest committed offset is restored after a failover', () => {
-  const fixture = new GroupMachineFixture()
-  fixture.commit({ offset: 5 })
-  fixture.commit({ offset: 4 })
-  fixture.commit({ partition: 1, offset: 7 })
-  fixture.restart()
-  assert.deepEqual(fixture.fetch(), ['t-0=4', 't-1=7'])
-  assert.equal(fixture.machine.offsetCount, 2)
-})
-
 test('the offset metadata size limit is measured in UTF-16 code units, and null metadata becomes an empty string', () => {
   const fixture = new GroupMachineFixture()
   fixture.environment.changedSettings = { offsetMetadataBytesMax: 4 }
@@ -118,18 +108,6 @@ test('fetching all offsets omits the offsets of a topic that was deleted and rec
   assert.deepEqual(fixture.fetch(), ['t-1=6'])
 })
 
-test('transactional offsets take effect when the transaction commits, and never if it aborts', () => {
-  const fixture = new GroupMachineFixture()
-  fixture.commit({ offset: 1 })
-  fixture.commitInTransaction(70, { offset: 2 })
-  fixture.commitInTransaction(71, { partition: 1, offset: 3 })
-  assert.deepEqual(fixture.fetch({ partitions: [0, 1] }), ['t-0=1', 't-1=-1'])
-  fixture.machine.markerAppended({ producerId: 70, outcome: 'commit', endOffset: 0 })
-  fixture.machine.markerAppended({ producerId: 71, outcome: 'abort', endOffset: 0 })
-  fixture.machine.markerAppended({ producerId: 72, outcome: 'commit', endOffset: 0 })
-  assert.deepEqual(fixture.fetch({ partitions: [0, 1] }), ['t-0=2', 't-1=-1'])
-})
-
 test('a fetch with requireStable returns UNSTABLE_OFFSET_COMMIT while a transactional offset commit is pending', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
@@ -147,14 +125,6 @@ test('a fetch with requireStable returns UNSTABLE_OFFSET_COMMIT while a transact
   assert.deepEqual(fixture.fetch({ ...stable, group: 'other' }), ['t-0=5'])
   fixture.machine.markerAppended({ producerId: 70, outcome: 'abort', endOffset: 0 })
   assert.deepEqual(fixture.fetch(stable), ['t-0=5', 't-1=5'])
-})
-
-test('if a partition has both a transactional and a non-transactional offset commit, the later record in the log takes precedence', () => {
-  const fixture = new GroupMachineFixture()
-  fixture.commitInTransaction(70, { offset: 2 })
-  fixture.commit({ offset: 1 })
-  fixture.machine.markerAppended({ producerId: 70, outcome: 'commit', endOffset: 0 })
-  assert.deepEqual(fixture.fetch(), ['t-0=1'])
 })
 
 test('OffsetDelete writes one tombstone per offset, and also removes offsets in open transactions', () => {

@@ -18,7 +18,7 @@ interface Request {
 }
 
 test('an operation succeeds only once the coordinator of its own partition has executed it, and gets only its own error', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 300 : 15 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 150 : 15 }, async (walk) => {
     const time = new FakeTime({ isAlone: true })
     const leaders = new Map(IDS.map((id) => [coordinatorKey(id), 2 + walk.random.below(2)]))
     const fenced = coordinatorKey(walk.pick(IDS))

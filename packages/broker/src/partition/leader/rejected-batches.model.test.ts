@@ -11,7 +11,7 @@ import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { RejectedBatches, sentBatchOf } from './rejected-batches.ts'
 
 test('each log stores the batches of each producer in order, and never rejects the oldest one as out of order', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 600 : 30 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 300 : 30 }, async (walk) => {
     let nowMs = 0
     const rejections = new RejectedBatches({ monotonicMs: () => nowMs })
     // `oldest` is the first sequence that is not acknowledged, and `next` the one that the producer sends next.

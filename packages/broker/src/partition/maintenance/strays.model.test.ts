@@ -113,11 +113,11 @@ class World {
 }
 
 test('a stray is removed exactly when confirmed metadata proves it obsolete, or an operator names it', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 100 : 5 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 50 : 5 }, async (walk) => {
     const world = new World(walk.seed)
     const { one } = world
     for (const name of 'tu') world.create(name)
-    await one.open(world.metadata())
+    await one.openProcess(world.metadata())
     await walk.take(
       20,
       {
@@ -130,7 +130,7 @@ test('a stray is removed exactly when confirmed metadata proves it obsolete, or 
               topic.fate = walk.pick(['moving', 'moving', 'moved', 'deleted', 'forgotten'])
             if (walk.oneIn(3, 'an election is unclean')) world.electUncleanly()
             if (walk.oneIn(3, 'a topic is created')) world.create(walk.pick(['t', 'u']))
-            await one.open(world.metadata())
+            await one.openProcess(world.metadata())
           },
         ],
         'a topic is created': [2, () => world.create(walk.pick(['t', 'u']))],

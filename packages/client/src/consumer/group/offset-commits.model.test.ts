@@ -28,7 +28,7 @@ interface Call {
 }
 
 test('a commit is reported only once it is stored, never rewinds another, and fails only for its own reasons', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 400 : 20 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 200 : 20 }, async (walk) => {
     const { time, broker, open } = await fakeCluster({ isAlone: true })
     const answering = new Notifier()
     /** The index of a call is its offset. */

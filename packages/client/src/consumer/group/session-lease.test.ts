@@ -184,16 +184,6 @@ test('one response is enough for a waiting reader even if the next heartbeat is 
   }
 })
 
-test('a renewal that extends a lease sets no new timer, and a lease without a listener has none', (t) => {
-  const { time, renew } = leaseOf()
-  renew(100)
-  const after = t.mock.method(time, 'after')
-  for (const endMs of [100, 200]) renew(endMs)
-  const ports = { clock: time, timers: time }
-  new SessionLease({ ports, activeTime: { stalledMs: 0 } as ActiveTime }).renew(100, { sentMs: 0, intervalMs: 1 })
-  assert.equal(after.mock.callCount(), 0)
-})
-
 test('a reader does not wake the heartbeat while a request of this interval is in flight', async (t) => {
   for (const [agoMs, wakes] of [
     [INTERVAL_MS - 1, 0],

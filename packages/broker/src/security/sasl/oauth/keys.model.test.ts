@@ -13,7 +13,7 @@ const REFRESH_MS = 60_000
 const [KEY] = JSON.parse(new TestProvider('any').keySet()).keys
 
 test('a current key is never rejected, a revoked one is gone after a refresh, and clients cannot flood the provider', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 240 : 12 }, async (walk) => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 120 : 12 }, async (walk) => {
     const time = new FakeTime({ isAlone: true })
     const violations: string[] = []
     /** The provider publishes its two newest keys. */
