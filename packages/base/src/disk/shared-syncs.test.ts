@@ -7,7 +7,8 @@ import { SyncQueue } from './sync-queue.ts'
 
 const ANCHOR = '/a/anchor'
 const SYNC_MS = 5
-const BURST = 400
+const BURST = 20
+const LIMITS = { pendingMin: 4, burstMin: 8, groupMin: 1, waitMsMax: 2000 }
 
 class Fixture {
   readonly time = new FakeTime()
@@ -25,11 +26,11 @@ class Fixture {
     this.start()
   }
 
-  start(): void {
+  start(limits = LIMITS): void {
     const { disk, time } = this
     disk.killProcess()
     this.syncs = new SyncQueue(disk, { directories: ['/a', '/b'] })
-    this.syncs.shareBursts('/a', { fileSystem: disk.openFileSystemSync(ANCHOR), clock: time, timers: time })
+    this.syncs.shareBursts('/a', { fileSystem: disk.openFileSystemSync(ANCHOR), clock: time, timers: time, limits })
   }
 
   write(path: string, text: string): void {
@@ -73,11 +74,18 @@ class Fixture {
 
 test('only a large burst shares a sync, and only until it has ended', async () => {
   const w = new Fixture()
-  for (let round = 0; round < 20; round++) assert.equal(await w.burst(15), 15)
-  assert.equal(await w.burst(), 143)
+  for (let round = 0; round < 20; round++) assert.equal(await w.burst(3), 3)
+  assert.equal(await w.burst(), 11)
   assert.equal(await w.burst(), 1)
   await w.time.run(1001)
-  assert.equal(await w.burst(100), 100)
+  assert.equal(await w.burst(10), 10)
+})
+
+test('a small group within a burst gets fsyncs', async () => {
+  const w = new Fixture()
+  w.start({ ...LIMITS, groupMin: 3 })
+  await w.burst()
+  assert.deepEqual([await w.burst(2), await w.burst(3)], [2, 1])
 })
 
 test('a request during a sync waits for the next one', async () => {

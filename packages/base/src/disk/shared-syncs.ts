@@ -17,11 +17,13 @@ export interface SharedSyncLimits {
   readonly pendingMin: number
   /** Sharing begins with this request of a burst. A smaller burst ends sooner with fsyncs. */
   readonly burstMin: number
+  /** A smaller group gets fsyncs, because the sync costs several flushes. */
+  readonly groupMin: number
   /** The sync also writes the pages of other programs. If it takes longer than this, requests get their fsyncs until it has ended. */
   readonly waitMsMax: number
 }
 
-const DEFAULT_LIMITS: SharedSyncLimits = { pendingMin: 16, burstMin: 128, waitMsMax: 2000 }
+const DEFAULT_LIMITS: SharedSyncLimits = { pendingMin: 16, burstMin: 128, groupMin: 8, waitMsMax: 2000 }
 /** A burst ends this long after its last request or group. */
 const BURST_GAP_MS_MAX = 1000
 
@@ -106,15 +108,22 @@ export class SharedSyncs {
       await this.#host.gathered()
       const group = this.#nextGroup
       this.#nextGroup = new Map()
-      this.#host.onStarted()
-      const isSynced = this.#isAvailable && (await this.#syncInTime(group.size))
-      // The check consumes errors, so it has no timeout.
-      const verdicts = isSynced ? await this.#options.fileSystem.check([...group.keys()]) : []
-      this.#host.onEnded(verdicts)
+      const isShared = this.#isAvailable && group.size >= this.#limits.groupMin
+      const verdicts = isShared ? await this.#syncGroup(group) : []
       if (group.size >= this.#limits.pendingMin) this.#prolongBurst()
       for (const [index, { resolve }] of [...group.values()].entries()) resolve(verdicts[index] ?? 'unknown')
     }
     this.#isRunning = false
+  }
+
+  /** Returns no verdicts if the sync has not succeeded. */
+  async #syncGroup(group: ReadonlyMap<string, unknown>): Promise<readonly SyncVerdict[]> {
+    this.#host.onStarted()
+    const isSynced = await this.#syncInTime(group.size)
+    // The check consumes errors, so it has no timeout.
+    const verdicts = isSynced ? await this.#options.fileSystem.check([...group.keys()]) : []
+    this.#host.onEnded(verdicts)
+    return verdicts
   }
 
   #syncInTime(fileCount: number): Promise<boolean> {

@@ -10,7 +10,7 @@ export const SYNCFS_BUGS: readonly PlantedBug[] = [
     what: 'A request shares a sync of the file system that began before its write',
     edits: [
       { file, from: '      this.#nextGroup = new Map()\n', to: '' },
-      { file, from: 'const verdicts =', to: 'this.#nextGroup = new Map()\nconst verdicts =' },
+      { file, from: 'for (const [index,', to: 'this.#nextGroup = new Map()\nfor (const [index,' },
     ],
   },
   {
