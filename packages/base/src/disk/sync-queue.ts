@@ -267,7 +267,9 @@ export class SyncQueue {
 
   #countedSync(key: DiskFile | string, path: string, sync: () => Promise<void>): Promise<void> {
     this.requests.add()
-    return this.#sharedOr(path, () => this.#request(key, path, this.#counted(sync)))
+    const fsync = (): Promise<void> => this.#request(key, path, this.#counted(sync))
+    // All new logs wait for the log directory itself, and already share its fsync.
+    return path === this.#laneOf(path).directory ? fsync() : this.#sharedOr(path, fsync)
   }
 
   #counted(sync: () => Promise<void>): () => Promise<void> {
