@@ -4,7 +4,7 @@
  */
 import { type Clock, nextTurn, type Timers } from '@ottla/base/time'
 
-/** The time that a connection spent in the queue, which is the generator's and not the broker's. */
+/** The time that a connection spent in the queue. */
 export interface QueuedSpan {
   readonly fromMs: number
   readonly toMs: number

@@ -19,12 +19,12 @@ interface Application {
 }
 
 export interface LoadFigures {
-  /** The longest time from when a record was due until it was acknowledged, without its wait in the `DialQueue`. */
+  /** The longest time from when a record was due until it was acknowledged. */
   readonly unwritableMs: number
   /** The attempts to write that record. */
   readonly slowestAttempts: readonly string[]
-  /** The longest time with that wait. */
-  readonly unwritableWithQueueMs: number
+  /** The longest time without the wait in the `DialQueue`. It is a lower bound, because the broker may have been unavailable meanwhile. */
+  readonly unwritableWithoutQueueMs: number
   /** The members that a coordinator has removed from their group. */
   readonly expiredMembers: number
 }
@@ -48,9 +48,9 @@ export class Load implements Disposable {
     const periodMs = (shape.partitions / shape.recordsPerSecond) * 1000
     const onAcknowledged = ({ delayMs, queuedMs, attempts }: Delivery): void => {
       const delays = this.#delays
-      delays.unwritableWithQueueMs = Math.max(delays.unwritableWithQueueMs, delayMs)
-      if (delayMs - queuedMs <= delays.unwritableMs) return
-      delays.unwritableMs = delayMs - queuedMs
+      delays.unwritableWithoutQueueMs = Math.max(delays.unwritableWithoutQueueMs, delayMs - queuedMs)
+      if (delayMs <= delays.unwritableMs) return
+      delays.unwritableMs = delayMs
       delays.slowestAttempts = attempts
     }
     const onFailure = (error: unknown): void => {
@@ -157,5 +157,5 @@ export class Load implements Disposable {
 }
 
 function noDelays() {
-  return { unwritableMs: 0, unwritableWithQueueMs: 0, slowestAttempts: [] as readonly string[] }
+  return { unwritableMs: 0, unwritableWithoutQueueMs: 0, slowestAttempts: [] as readonly string[] }
 }

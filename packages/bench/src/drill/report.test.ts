@@ -6,7 +6,7 @@ import { shapeOf } from './shape.ts'
 
 const figures = {
   unwritableMs: 1240,
-  unwritableWithQueueMs: 3400,
+  unwritableWithoutQueueMs: 400,
   slowestAttempts: [],
   recoveredMs: 60_000,
   expiredBrokers: 0,
@@ -37,7 +37,7 @@ test('the table has a column for each run, and names a run that did not finish',
     `| event | figure | Ottla, 10,000 partitions | Kafka, 10,000 partitions |
 | --- | --- | --- | --- |
 | kill a leader | unwritable s | 1.2 | 1.2 |
-|  | with the clients' queue s | 3.4 | 3.4 |
+|  | without the clients' queue, at least s | 0.4 | 0.4 |
 |  | recovered after s | 60.0 | 60.0 |
 |  | expired brokers, members | 0, 3 | 0, 3 |
 |  | longest turn ms | 80 |  |
