@@ -77,7 +77,7 @@ test('after one failed syncfs, each file gets its fsync', options, async () => {
   const failure = ['-e', 'inject=syncfs:error=EIO:when=1']
   const { trace, log } = await tracedRun(failure)
   assert.deepEqual([trace.match(/syncfs\(\d/g)!.length, closedWithFsyncs(trace)], [1, PARTITIONS])
-  assert.match(log, /instead of with syncfs: .*a write to the file system has failed/)
+  assert.match(log, /syncfs has failed, so files are fsynced one by one/)
 })
 
 test('a broker serves under a filter that kills for syncfs, and says what it does instead', options, async () => {

@@ -188,6 +188,7 @@ async function recover(
   logFiles: LogFiles,
 ): Promise<OpenedLog> {
   const { disk, directory, clock, settings } = options
+  using _ = options.syncs.allowSharing(directory)
   const namesLeft = fileNamesIn(disk, directory)
   const traces = tracesIn(namesLeft)
   const names = await finishInterruptedOperations(options, namesLeft)

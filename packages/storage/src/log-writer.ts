@@ -79,7 +79,7 @@ const NO_RANGES: readonly PendingRange[] = []
 
 export class LogWriter implements JournaledLog {
   /** Records changes that the next round has to make durable. */
-  readonly unsynced: Pick<UnsyncedFiles, 'ownerChanged' | 'namesChanged' | 'requireLeaderEpochs'>
+  readonly unsynced: Pick<UnsyncedFiles, 'ownerChanged' | 'namesChanged' | 'requireLeaderEpochs' | 'shareNextRound'>
   readonly #options: LogWriterOptions
   readonly #state: LogState
   readonly #pending = new PendingWrites()

@@ -137,6 +137,7 @@ export class Log {
       },
       (error) => writer.fail('create', error),
     )
+    if (parts.isRecovered || parts.isFirstSegmentEntryUnsynced) writer.unsynced.shareNextRound()
     // Fsync the directory after recovery, because renames made by the killed process may not be durable yet.
     if (parts.isRecovered) writer.unsynced.namesChanged()
     if (!parts.isOwnerDurable || this.bytes === 0) writer.unsynced.ownerChanged()
@@ -590,6 +591,7 @@ export class Log {
       writer.afterNextRound(segments.active.takeChecksums())
       writer.unsynced.namesChanged()
       writer.unsynced.requireLeaderEpochs()
+      writer.unsynced.shareNextRound()
       await writer.whenSynced()
       // This deletion is not fsynced. Deleted snapshots may reappear after a crash, which is harmless because they are still correct.
       if (isStored) await producers.snapshots.pruneLast((base) => segments.beginsAt(base))

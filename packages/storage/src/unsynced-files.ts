@@ -29,6 +29,7 @@ export class UnsyncedFiles {
   #areNamesChanged = false
   #isOwnerChanged = false
   #areEpochsRequired = false
+  #mayShare = false
 
   constructor(options: UnsyncedFilesOptions) {
     this.#options = options
@@ -86,14 +87,30 @@ export class UnsyncedFiles {
     this.#areNamesChanged = true
   }
 
+  /** Lets the next round share a sync of the file system, because it completes the log's creation, recovery or close. */
+  shareNextRound(): void {
+    this.#mayShare = true
+  }
+
   /** Fsyncs the files, the segments and the changed directory entries. All batches below `offset` are already durable. */
   sync(offset: number): Promise<void> {
+    return this.#mayShare ? this.#syncShared(offset) : this.#syncAll(offset)
+  }
+
+  async #syncShared(offset: number): Promise<void> {
+    this.#mayShare = false
+    using _ = this.#options.syncs.allowSharing(this.#options.directory)
+    const segments = this.#segments
+    await this.#syncAll(offset)
+    // A shared sync does not call `pinned`. The log adds nothing to the journal during a round of its own.
+    for (const segment of segments) segment.isInJournal = false
+  }
+
+  #syncAll(offset: number): Promise<void> {
     const { disk, syncs, directory, leaderEpochs } = this.#options
     const paths = this.#paths
     const segments = this.#segments
     const owner = this.#isOwnerChanged ? [`${directory}/${PARTITION_METADATA_NAME}`] : []
-    // A producer's ordinary round must not wait for the dirty pages of other logs.
-    const isAlone = paths.length === 0 && !this.#areNamesChanged
     this.#paths = []
     this.#segments = []
     this.#isOwnerChanged = false
@@ -102,21 +119,16 @@ export class UnsyncedFiles {
     return allEnded([
       ...(this.#areNamesChanged || leaderEpochs.isDirty ? [this.#syncNames()] : []),
       ...paths.map(syncFile),
-      ...segments.map((segment) => this.syncSegment(segment, offset, { isAlone })),
+      ...segments.map((segment) => this.syncSegment(segment, offset)),
       ...owner.map(syncFile),
     ])
   }
 
   /** Makes one segment durable. If that happens outside a sync round, the next round fsyncs it again. See `sync` for `offset`. */
-  syncSegment(segment: Segment, offset: number, { isAlone = true } = {}): Promise<void> {
+  syncSegment(segment: Segment, offset: number): Promise<void> {
     const { disk, syncs, directory } = this.#options
     const open = (): SyncedFile | null => (segment.isRetired ? null : pinned(segment))
-    const syncing = syncPathOrNote(segment.logPath, { disk, syncs, directory, offset, open, isAlone })
-    if (isAlone) return syncing
-    // A shared sync does not call `open`. The log adds nothing to the journal during a round of its own.
-    return syncing.then(() => {
-      segment.isInJournal = false
-    })
+    return syncPathOrNote(segment.logPath, { disk, syncs, directory, offset, open })
   }
 
   async #syncNames(): Promise<void> {

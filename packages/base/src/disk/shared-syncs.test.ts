@@ -17,11 +17,12 @@ class Fixture {
     syncDelay: { timers: this.time, delayMs: () => SYNC_MS },
   })
   syncs!: SyncQueue
+  sharing!: Disposable
 
   constructor() {
-    for (const path of ['/a', '/b']) this.disk.makeDirectory(path)
+    for (const path of ['/a/serving', '/b']) this.disk.makeDirectory(path)
     for (let index = 0; index < BURST; index++) this.write(`/a/${index}`, '')
-    for (const path of ['/a/x', '/a/y', '/b/x']) this.write(path, 'old')
+    for (const path of ['/a/x', '/a/y', '/a/serving/x', '/b/x']) this.write(path, 'old')
     this.disk.syncAll()
     this.start()
   }
@@ -30,6 +31,7 @@ class Fixture {
     const { disk, time } = this
     disk.killProcess()
     this.syncs = new SyncQueue(disk, { directories: ['/a', '/b'] })
+    this.sharing = this.syncs.allowSharing('/a')
     this.syncs.shareBursts('/a', { fileSystem: disk.openFileSystemSync(ANCHOR), clock: time, timers: time, limits })
   }
 
@@ -42,17 +44,17 @@ class Fixture {
   }
 
   /** Resolves to what a power failure would leave at the moment of the success, or to the error's code. */
-  sync(path: string, options = {}): Promise<string> {
+  sync(path: string): Promise<string> {
     const open = () => ({ file: this.disk.open(path), release: () => {} })
-    return this.syncs.syncUnopened(path, open, options).then(
+    return this.syncs.syncUnopened(path, open).then(
       () => this.durable(path),
       ({ code }) => code,
     )
   }
 
-  store(path: string, text: string, options = {}): Promise<string> {
+  store(path: string, text: string): Promise<string> {
     this.write(path, text)
-    return this.sync(path, options)
+    return this.sync(path)
   }
 
   /** Resolves to the number of syncs that the files needed. */
@@ -79,6 +81,15 @@ test('only a large burst shares a sync, and only until it has ended', async () =
   assert.equal(await w.burst(), 1)
   await w.time.run(1001)
   assert.equal(await w.burst(10), 10)
+})
+
+test('a log shares only while it allows that', async () => {
+  const w = new Fixture()
+  await w.burst()
+  w.syncs.allowSharing('/a')[Symbol.dispose]()
+  assert.equal(await w.burst(), 1)
+  w.sharing[Symbol.dispose]()
+  assert.equal(await w.burst(), BURST)
 })
 
 test('a small group within a burst gets fsyncs', async () => {
@@ -137,20 +148,22 @@ test('a missing directory fails as it does without a burst', async () => {
   await assert.rejects(w.time.until(w.syncs.syncNames('/a/missing')), { code: 'ENOENT' })
 })
 
-test('a slow sync delays its group by two seconds, and no other request', async () => {
+test('a slow sync delays its group by two seconds, and no other request, and pauses the sharing', async () => {
   const w = new Fixture()
   await w.burst()
   w.disk.holdSyncs(ANCHOR)
   const startMs = w.time.monotonicMs()
   const seconds = (): number => Math.round((w.time.monotonicMs() - startMs) / 1000)
   const waiting = w.store('/a/x', 'new')
-  assert.deepEqual(await w.all(w.store('/a/y', 'new', { isAlone: true }), w.store('/b/x', 'new')), ['new', 'new'])
+  assert.deepEqual(await w.all(w.store('/a/serving/x', 'new'), w.store('/b/x', 'new')), ['new', 'new'])
   assert.equal(seconds(), 0)
   assert.deepEqual([await w.all(waiting), seconds()], [['new'], 2])
   assert.deepEqual([await w.burst(), seconds()], [BURST, 2])
   w.disk.releaseSyncs()
-  await w.time.run(1)
-  assert.equal(await w.burst(), 1)
+  await w.time.run(50_000)
+  assert.equal(await w.burst(), BURST)
+  await w.time.run(10_000)
+  assert.equal(await w.burst(), 11)
   const { started, ended } = w.syncs.progressOf('/a')
   assert.equal(started, ended)
 })

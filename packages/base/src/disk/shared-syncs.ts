@@ -19,13 +19,15 @@ export interface SharedSyncLimits {
   readonly burstMin: number
   /** A smaller group gets fsyncs, because the sync costs several flushes. */
   readonly groupMin: number
-  /** The sync also writes the pages of other programs. If it takes longer than this, requests get their fsyncs until it has ended. */
+  /** The sync also writes the pages of other programs. If it takes longer than this, the group gets its fsyncs. */
   readonly waitMsMax: number
 }
 
 const DEFAULT_LIMITS: SharedSyncLimits = { pendingMin: 16, burstMin: 128, groupMin: 8, waitMsMax: 2000 }
 /** A burst ends this long after its last request or group. */
 const BURST_GAP_MS_MAX = 1000
+/** Nothing is shared for this multiple of `waitMsMax` after a group has waited in vain. */
+const PAUSE_FACTORS = { overdue: 30, declined: 0.5 }
 
 export interface SharedSyncsOptions {
   readonly fileSystem: FileSystemSync
@@ -38,6 +40,7 @@ export interface SharedSyncsOptions {
 interface Host {
   /** Resolves when the requests that are about to be made have been made. */
   readonly gathered: () => Promise<void>
+  /** Called before and after the check of a successful sync. */
   readonly onStarted: () => void
   readonly onEnded: (verdicts: readonly SyncVerdict[]) => void
 }
@@ -50,6 +53,7 @@ export class SharedSyncs {
   readonly #pending = new Set<string>()
   #burstCount = 0
   #burstEndMs = Number.NEGATIVE_INFINITY
+  #pauseEndMs = Number.NEGATIVE_INFINITY
   #nextGroup = new Map<string, Deferred<SyncVerdict>>()
   #isRunning = false
   /** Whether a sync is in progress that no group waits for any more. */
@@ -77,7 +81,8 @@ export class SharedSyncs {
   }
 
   get #isAvailable(): boolean {
-    return this.#options.fileSystem.isUsable && !this.#isOverdue
+    const { fileSystem, clock } = this.#options
+    return fileSystem.isUsable && !this.#isOverdue && clock.monotonicMs() >= this.#pauseEndMs
   }
 
   /** Returns whether a burst is in progress that is large enough to share. */
@@ -118,10 +123,14 @@ export class SharedSyncs {
 
   /** Returns no verdicts if the sync has not succeeded. */
   async #syncGroup(group: ReadonlyMap<string, unknown>): Promise<readonly SyncVerdict[]> {
+    if (!(await this.#syncInTime(group.size))) {
+      const pauseMs = this.#limits.waitMsMax * (this.#isOverdue ? PAUSE_FACTORS.overdue : PAUSE_FACTORS.declined)
+      this.#pauseEndMs = this.#options.clock.monotonicMs() + pauseMs
+      return []
+    }
     this.#host.onStarted()
-    const isSynced = await this.#syncInTime(group.size)
     // The check consumes errors, so it has no timeout.
-    const verdicts = isSynced ? await this.#options.fileSystem.check([...group.keys()]) : []
+    const verdicts = await this.#options.fileSystem.check([...group.keys()])
     this.#host.onEnded(verdicts)
     return verdicts
   }

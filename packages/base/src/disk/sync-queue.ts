@@ -9,7 +9,7 @@
  * Each log directory has its own concurrency limit, because it may be on a separate disk. So a slow disk delays neither the files of other
  * directories nor the event loop.
  *
- * After `shareBursts`, one sync of the file system may stand in for many fsyncs (shared-syncs.ts).
+ * After `shareBursts`, one sync of the file system may stand in for many fsyncs (shared-syncs.ts), of the logs that `allowSharing`.
  */
 import { dirname } from 'node:path'
 import { assert } from '../assert.ts'
@@ -62,6 +62,8 @@ interface Lane {
   running: number
   readonly progress: { started: number; ended: number }
   shared: SharedSyncs | null
+  /** The latest rename of a log that allows sharing, until it has ended. */
+  lastRename: Promise<void> | null
 }
 
 export class SyncQueue {
@@ -79,6 +81,8 @@ export class SyncQueue {
   readonly #lanes: readonly Lane[]
   /** The files that are being replaced. */
   readonly #replacing = new Set<string>()
+  /** The number of undisposed calls of `allowSharing`, by directory. */
+  readonly #sharing = new Map<string, number>()
 
   /** `concurrency` is divided among the directories, and each directory gets at least 1. By default all files share one queue. */
   constructor(disk: Disk, options: { concurrency?: number; directories?: readonly string[] } = {}) {
@@ -97,6 +101,7 @@ export class SyncQueue {
         running: 0,
         progress,
         shared: null,
+        lastRename: null,
       }
     })
   }
@@ -107,17 +112,36 @@ export class SyncQueue {
     lane.shared = new SharedSyncs(options, {
       gathered: async () => {
         await nextTurn(options.timers)
-        if (lane.waiting.length === 0) return
-        // Wait behind the queued renames, because each is followed by an fsync of its directory.
-        await this.#request(Symbol(directory), directory, () => nextTurn(options.timers))
+        if (lane.lastRename === null) return
+        // Each queued rename is followed by an fsync of its directory.
+        await lane.lastRename.catch(() => {})
+        await nextTurn(options.timers)
       },
       onStarted: () => void lane.progress.started++,
       onEnded: (verdicts) => {
         lane.progress.ended++
-        if (verdicts.length > 0) this.syncs.add()
+        this.syncs.add()
         this.failures.add(verdicts.filter((verdict) => verdict === 'failed').length)
       },
     })
+  }
+
+  /**
+   * Until the result is disposed, requests for one log's directory and its files may wait for a sync of the file system. That can take much
+   * longer than an fsync, so it is only for logs that are being created, recovered or closed.
+   */
+  allowSharing(directory: string): Disposable {
+    const add = (change: number): void => {
+      const count = (this.#sharing.get(directory) ?? 0) + change
+      if (count === 0) this.#sharing.delete(directory)
+      else this.#sharing.set(directory, count)
+    }
+    add(1)
+    return { [Symbol.dispose]: () => add(-1) }
+  }
+
+  #mayShare(path: string): boolean {
+    return this.#sharing.size > 0 && (this.#sharing.has(path) || this.#sharing.has(dirname(path)))
   }
 
   /** The number of files and directories that are waiting for an fsync, excluding those queued by `syncNamesLater`. */
@@ -146,16 +170,16 @@ export class SyncQueue {
    * Like `sync`, but the file holds no descriptor while it waits: `open` is called when the fsync begins, and returns null if none is needed
    * any more. Requests are not shared, so the caller must request one fsync of a file at a time.
    *
-   * `open` is not called if a sync of the file system covers the file. With `isAlone`, the file never waits for such a sync.
+   * `open` is not called if a sync of the file system covers the file.
    */
-  syncUnopened(path: string, open: () => SyncedFile | null, { isAlone = false } = {}): Promise<void> {
+  syncUnopened(path: string, open: () => SyncedFile | null): Promise<void> {
     this.requests.add()
-    const fsync = (): Promise<void> => this.#openAndSync(path, open)
-    return isAlone ? fsync() : this.#sharedOr(path, fsync)
+    return this.#sharedOr(path, () => this.#openAndSync(path, open))
   }
 
   /** See `SharedSyncs.sync`. */
   #sharedOr(path: string, fsync: () => Promise<void>, prepare?: () => void): Promise<void> {
+    if (!this.#mayShare(path)) return fsync()
     return this.#laneOf(path).shared?.sync(path, fsync, prepare) ?? fsync()
   }
 
@@ -190,9 +214,10 @@ export class SyncQueue {
 
   /**
    * Like `syncNames`, but at low priority: runs only when no other task is waiting, one directory at a time. Does nothing if `isNeeded`
-   * returns false by then.
+   * returns false by then. It may always share a sync of the file system.
    */
   syncNamesLater(directory: string, isNeeded: () => boolean): Promise<void> {
+    using _ = this.allowSharing(directory)
     return this.#sharedOr(directory, () => this.#syncInBackground(directory, isNeeded))
   }
 
@@ -234,7 +259,7 @@ export class SyncQueue {
     this.requests.add()
     try {
       await this.#sharedOr(temporary, fsync, () => write().release())
-      await this.#request(Symbol(temporary), path, () => this.#disk.replaceName(temporary, path))
+      await this.#rename(temporary, path)
     } catch (error) {
       // After a failed sync the kernel may treat the lost pages as clean. Remove the file, so that the next attempt uses a new one.
       this.#tryRemove(temporary)
@@ -242,6 +267,16 @@ export class SyncQueue {
     } finally {
       this.#replacing.delete(path)
     }
+  }
+
+  #rename(from: string, to: string): Promise<void> {
+    const renaming = this.#request(Symbol(from), to, () => this.#disk.replaceName(from, to))
+    if (!this.#mayShare(to)) return renaming
+    const lane = this.#laneOf(to)
+    lane.lastRename = renaming
+    return renaming.finally(() => {
+      if (lane.lastRename === renaming) lane.lastRename = null
+    })
   }
 
   #writeNew(path: string, content: Uint8Array): SyncedFile {
@@ -267,9 +302,7 @@ export class SyncQueue {
 
   #countedSync(key: DiskFile | string, path: string, sync: () => Promise<void>): Promise<void> {
     this.requests.add()
-    const fsync = (): Promise<void> => this.#request(key, path, this.#counted(sync))
-    // All new logs wait for the log directory itself, and already share its fsync.
-    return path === this.#laneOf(path).directory ? fsync() : this.#sharedOr(path, fsync)
+    return this.#sharedOr(path, () => this.#request(key, path, this.#counted(sync)))
   }
 
   #counted(sync: () => Promise<void>): () => Promise<void> {

@@ -24,6 +24,8 @@ export type SyncfsRequest =
   | { readonly type: 'sync'; readonly fileCount: number }
   | { readonly type: 'check'; readonly paths: readonly string[] }
 
+export type SyncfsOutcome = 'synced' | 'declined' | 'failed'
+
 interface Ports {
   readonly disk: Disk
   readonly threads: BackgroundThreads
@@ -56,7 +58,14 @@ export class NodeFileSystemSync implements FileSystemSync {
   }
 
   async sync(fileCount: number): Promise<boolean> {
-    return (await this.#ask({ type: 'sync', fileCount })) === true
+    const outcome = (await this.#ask({ type: 'sync', fileCount })) as SyncfsOutcome | null
+    if (outcome !== 'failed') return outcome === 'synced'
+    this.#isEnded = true
+    this.#ports.logger.warn(
+      'syncfs has failed, so files are fsynced one by one. Check the disk, unless a system call filter rejects the call',
+      { event: 'log-directory.syncfs-failed', directory: dirname(this.#anchorPath) },
+    )
+    return false
   }
 
   async check(paths: readonly string[]): Promise<readonly SyncVerdict[]> {
@@ -108,9 +117,15 @@ export class NodeFileSystemSync implements FileSystemSync {
     })
   }
 
-  /** Waits for the call in progress, because the thread uses the descriptor, and a check may have consumed an error. */
+  /** Does not wait for a call in progress, which may be a slow sync that its group has abandoned. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isEnded = true
+    if (this.#response === null) await this.#close()
+    else void this.#close()
+  }
+
+  /** The call in progress uses the descriptor, and a check may have consumed an error, so the thread must respond first. */
+  async #close(): Promise<void> {
     await this.#response?.promise
     await this.#endThread()
     this.#anchor?.close()

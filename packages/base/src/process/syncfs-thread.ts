@@ -1,10 +1,10 @@
-/** The entry module of the thread of node-file-system-sync.ts. The thread fails, with the reason, if a sync fails or cannot be trusted. */
+/** The entry module of the thread of node-file-system-sync.ts. The thread fails, with the reason, if the call cannot be made or trusted. */
 import { release } from 'node:os'
 import type { SyncVerdict } from '../disk/file-system-sync.ts'
 import { linuxFfi } from '../linux-ffi.ts'
 import { fs } from '../node-modules.ts'
 import { serveBackgroundThread } from '../threads/node-background-thread.ts'
-import type { SyncfsRequest, SyncfsTarget } from './node-file-system-sync.ts'
+import type { SyncfsOutcome, SyncfsRequest, SyncfsTarget } from './node-file-system-sync.ts'
 import { isSyncfsCheaper, syncfsObjection } from './syncfs-rules.ts'
 import { firstFatalCall } from './system-call-filter.ts'
 
@@ -27,13 +27,13 @@ serveBackgroundThread((host) => {
   if (syncFileRange(descriptor, 0n, 1n, 0) !== 0) throw new Error('the kernel has refused sync_file_range')
   const { dev } = fs.fstatSync(descriptor)
 
-  const sync = (fileCount: number): boolean => {
-    if (!isSyncfsCheaper(fs.readFileSync('/proc/meminfo', 'latin1'), fileCount)) return false
-    if (syncfs(descriptor) !== 0) throw new Error('the kernel has refused it, or a write to the file system has failed')
+  const sync = (fileCount: number): SyncfsOutcome => {
+    if (!isSyncfsCheaper(fs.readFileSync('/proc/meminfo', 'latin1'), fileCount)) return 'declined'
+    if (syncfs(descriptor) !== 0) return 'failed'
     // syncfs alone succeeds on a file system that an error has made read-only. And it may leave writes in the disk's cache: ext4 without a
     // journal writes metadata after its flush, and XFS flushes only if its log has changes. The fsync of a regular file covers both.
     fs.fdatasyncSync(descriptor)
-    return true
+    return 'synced'
   }
 
   const check = (path: string): SyncVerdict => {

@@ -55,3 +55,20 @@ test('new logs, a recovery and a shutdown each need fewer syncs than there are l
   await using third = await start()
   await write(third, 3)
 })
+
+test('logs that roll together wait for no sync of the file system', async () => {
+  await using fixture = await BrokerFixture.start({ hasSyncfs: true, settings: { 'log.dirs': '/data' } })
+  const { time, disk } = fixture
+  await fixture.createTopic(await fixture.connect(), 't', { partitions: 64, configs: { 'segment.ms': '1000' } })
+  using client = await fixture.connect({ allowsDelay: true })
+  for (let round = 0; round < 3; round++) {
+    const records = batchOf({ records: [{ timestampMs: NOW_MS + round * 2000 }] })
+    const partitionData = Array.from({ length: 64 }, (_, index) => ({ index, records }))
+    const request = { acks: -1, timeoutMs: 30_000, topicData: [{ name: 't', partitionData }] }
+    await time.until(client.request(Produce, 9, request))
+    assert.equal(disk.list('/data/t-63').filter(({ name }) => name.endsWith('.log')).length, round + 1)
+    assert.equal(disk.waitingSyncs, 0)
+    disk.holdSyncs('/data/meta.properties')
+  }
+  disk.releaseSyncs()
+})

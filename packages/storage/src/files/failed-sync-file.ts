@@ -42,9 +42,8 @@ export async function syncOrNote(file: DiskFile, { disk, syncs, directory, offse
 }
 
 interface PathSyncOptions extends SyncOptions {
-  /** See `SyncQueue.syncUnopened` for both. By default, a file that was removed meanwhile, such as an old snapshot, needs no fsync. */
+  /** See `SyncQueue.syncUnopened`. By default, a file that was removed meanwhile, such as an old snapshot, needs no fsync. */
   readonly open?: () => SyncedFile | null
-  readonly isAlone?: boolean
 }
 
 /**
@@ -54,7 +53,7 @@ interface PathSyncOptions extends SyncOptions {
 export async function syncPathOrNote(path: string, options: PathSyncOptions): Promise<void> {
   const { disk, syncs, directory, offset, open = () => openIfPresent(disk, path) } = options
   try {
-    await syncs.syncUnopened(path, open, options)
+    await syncs.syncUnopened(path, open)
   } catch (error) {
     noteFailedSync(disk, directory, offset)
     throw error
@@ -62,7 +61,11 @@ export async function syncPathOrNote(path: string, options: PathSyncOptions): Pr
 }
 
 function openIfPresent(disk: Disk, path: string): SyncedFile | null {
-  if (!disk.exists(path)) return null
+  return disk.exists(path) ? openForSync(disk, path) : null
+}
+
+/** Throws DiskError if the file is missing. */
+export function openForSync(disk: Disk, path: string): SyncedFile {
   const file = disk.open(path)
   return { file, release: () => file.close() }
 }

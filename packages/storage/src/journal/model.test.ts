@@ -189,6 +189,8 @@ async function live(fixture: JournalFixture, models: readonly LogModel[], isLast
   const writebackStepBytes = random.below(2) === 0 ? 40 : 1 << 20
   const limits = { fileBytesMax, capacityBytes: 8 * fileBytesMax, rangeBytesMax: 500, writebackStepBytes }
   await fixture.start({ isOn: random.below(8) > 0, ...limits })
+  // Some logs share in every round, so that more failures hit a group.
+  for (const { name } of models.slice(2)) fixture.shared.syncs.allowSharing(`/data/${name}`)
   const incarnation = new Incarnation(fixture)
   if (!isLast && random.below(2) === 0) {
     disk.crashAtOperation(disk.operations + 1 + random.below(1_000), () => {

@@ -171,3 +171,14 @@ test('adjacent entries share a write of up to a mebibyte', async () => {
     assert.equal(fixture.disk.operations - before, writes)
   }
 })
+
+test('a replay fails if its log is renamed while the fsync is queued', async () => {
+  const { fixture, replay } = replayOf({ ...INCARNATION, '10.log': A })
+  await fixture.finished(replay.write(ENTRIES))
+  const { disk, options } = fixture
+  const others = Array.from({ length: 20 }, (_, index) => disk.open(`/data/other-${index}`, { create: true }))
+  const finishing = Promise.all([...others.map((file) => options.syncs.sync(file)), replay.finish()])
+  disk.rename(DIRECTORY, '/data/away')
+  await fixture.finished(finishing)
+  assert.equal(replay.error?.code, 'ENOENT')
+})

@@ -5,7 +5,7 @@
  */
 import { DiskError, type DiskFile } from '@ottla/base/disk'
 import { BATCH_OVERHEAD, batchCrc, batchLeaderEpoch, batchSize, checkCrc } from '@ottla/protocol/records'
-import { syncPathOrNote } from '../files/failed-sync-file.ts'
+import { openForSync, syncPathOrNote } from '../files/failed-sync-file.ts'
 import { fileName, LOG_SUFFIX, RECORDS_LOST_NAME } from '../files/file-names.ts'
 import { directoriesOfLog, type JournalFilesOptions } from './journal-files.ts'
 import type { Entry } from './journal-format.ts'
@@ -53,9 +53,10 @@ export class LogReplay {
       await this.#using(offset, async (file, directory) => {
         // See `LogFiles.changed`.
         if (clock?.isCorrected === true) disk.setModified(file.path, nowMs)
-        // Hundreds of logs wait here together.
+        // Hundreds of logs wait here together, without descriptors. If the segment is renamed meanwhile, the replay fails and is retried.
         file.close()
-        await syncPathOrNote(file.path, { disk, syncs, directory, offset })
+        using _ = syncs.allowSharing(directory)
+        await syncPathOrNote(file.path, { disk, syncs, directory, offset, open: () => openForSync(disk, file.path) })
         if (this.copies.get(directory)?.mismatch !== 'gap') return
         disk.open(`${directory}/${RECORDS_LOST_NAME}`, { create: true }).close()
         await syncs.syncNames(directory)
