@@ -79,7 +79,7 @@ test('the log recognizes the retry of the last batch of each producer, and accep
         'the log is opened again after': [
           6,
           async () => {
-            const end = walk.pick(['a shutdown', 'a shutdown', 'killProcess', 'crash'])
+            const end = walk.pick(['a shutdown', 'a shutdown', 'a shutdown', 'killProcess', 'crash'])
             const cleanShutdown = end === 'a shutdown'
             if (cleanShutdown) await fixture.finished(log[Symbol.asyncDispose]())
             else {
