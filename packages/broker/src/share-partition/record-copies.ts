@@ -55,7 +55,7 @@ export class RecordCopier {
 
 /** Moves the reader to the first record at or after the offset. Returns false if there is none. */
 function advance(reader: RecordReader, offset: number): boolean {
-  while (reader.offset < offset) if (!reader.pace()) return false
+  while (reader.offset < offset) if (!reader.next()) return false
   return true
 }
 
