@@ -3,11 +3,6 @@ import assert from 'node:assert/strict'
 import { readFileSync, statfsSync, writeFileSync } from 'node:fs'
 import { release, tmpdir } from 'node:os'
 import { test } from 'node:test'
-import { NodeDisk } from '@ottla/base/disk'
-import { NodeFileSystemSync } from '@ottla/base/process'
-import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
-import { nodeBackgroundThreads } from '@ottla/base/threads'
-import { systemTimers } from '@ottla/base/time'
 import { syncfsObjection } from '../../packages/base/src/process/syncfs-rules.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { needs } from '../support/debian.ts'
@@ -38,7 +33,7 @@ async function writeAndRestart(dataDir: string, wrapper: readonly string[]): Pro
 }
 
 /** Repeats the run until it calls syncfs, because the broker avoids that while other tests have many dirty pages. */
-async function tracedRun(more: readonly string[] = []) {
+async function tracedRun(more: readonly string[]) {
   const run = { trace: '', log: '' }
   await waitUntil('the calls', async () => {
     using directory = new TempDirectory('syncfs')
@@ -56,21 +51,16 @@ function closedWithFsyncs(trace: string): number {
   return trace.match(/fdatasync\(.*\.timeindex>/g)?.length ?? 0
 }
 
-test('a thread calls syncfs for many logs, and a flush of the disk follows each call', options, async () => {
-  const { trace } = await tracedRun()
-  const [, thread] = /^(\d+) +syncfs\(/m.exec(trace)!
-  const calls = Array.from(trace.matchAll(new RegExp(`^${thread} +(\\w+)\\(`, 'gm')), ([, name]) => `${name} `)
-  assert.match(calls.join(''), /^(syncfs fdatasync )+$/)
-})
-
-test('a sync covers the files and directories of its file system, and no others', options, async () => {
+test('a sync ends with a flush of the disk, and covers only the paths on its file system', options, async () => {
   using directory = new TempDirectory('syncfs')
   for (const name of ['anchor', 'file']) writeFileSync(directory.of(name), name)
-  const ports = { disk: new NodeDisk(), threads: nodeBackgroundThreads, timers: systemTimers }
-  await using fileSystem = new NodeFileSystemSync(directory.of('anchor'), { ...ports, logger: new MemoryLogger() })
-  await waitUntil('few dirty pages', () => fileSystem.sync(10_000))
+  const strace = ['-f', '--seccomp-bpf', '-o', directory.of('trace'), '-e', 'trace=syncfs,fsync,fdatasync']
+  const program = [process.execPath, `${import.meta.dirname}/syncfs-program.ts`, directory.of('anchor')]
   const paths = [directory.of('file'), directory.of('missing'), directory.path, '/proc/version']
-  assert.deepEqual(await fileSystem.check(paths), ['durable', 'unknown', 'durable', 'unknown'])
+  const { output } = await succeed('strace', [...strace, ...program, ...paths])
+  assert.equal(`${output}`, 'durable unknown durable unknown\n')
+  const calls = readFileSync(directory.of('trace'), 'utf8').match(/\w*sync\w*(?=\()/g)
+  assert.deepEqual(calls, ['syncfs', 'fdatasync', 'syncfs', 'fdatasync'])
 })
 
 test('after one failed syncfs, each file gets its fsync', options, async () => {

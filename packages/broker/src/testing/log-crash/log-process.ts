@@ -194,6 +194,8 @@ export class LogProcess {
     const limits = machine.sharedSyncLimits
     for (const path of machine.paths) {
       const fileSystem = disk.adopt(machine.disk.openFileSystemSync(path))
+      // Some logs share in every round, so that more failures hit a group.
+      for (const { name } of machine.models.slice(1)) syncs.allowSharing(`${path}/${name}`)
       if (limits !== null) syncs.shareBursts(path, { fileSystem, limits, clock: time, timers: time })
     }
     this.#partitions = new Partitions({
