@@ -59,7 +59,8 @@ test('a sync ends with a flush of the disk, and covers only the paths on its fil
   const paths = [directory.of('file'), directory.of('missing'), directory.path, '/proc/version']
   const { output } = await succeed('strace', [...strace, ...program, ...paths])
   assert.equal(`${output}`, 'durable unknown durable unknown\n')
-  const calls = readFileSync(directory.of('trace'), 'utf8').match(/\w*sync\w*(?=\()/g)
+  // strace installs a system call filter, whose trial uses the descriptor -1.
+  const calls = readFileSync(directory.of('trace'), 'utf8').match(/\w*sync\w*(?=\(\d)/g)
   assert.deepEqual(calls, ['syncfs', 'fdatasync', 'syncfs', 'fdatasync'])
 })
 
