@@ -20,6 +20,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'Enables ACLs when set to org.apache.kafka.metadata.authorizer.StandardAuthorizer. Any other class is rejected.',
   'auto.create.topics.enable': 'Whether a missing topic is created when a client requests its metadata.',
   'auto.leader.rebalance.enable': 'Whether the controller moves leadership back to the preferred replicas.',
+  'auto.min.insync.replicas.enable':
+    'Whether a new topic with three or more replicas gets min.insync.replicas=2 as its own default even if its replication factor was specified. It has no effect if the brokers set min.insync.replicas.',
   'balancer.broker.failure.ms': 'How long a broker must be gone before the balancer recreates its replicas on others.',
   'balancer.disk.failure.ms':
     'How long a replica must be offline on a running broker, as on a failed disk, before the balancer recreates it on another. -1 means never.',

@@ -68,6 +68,14 @@ test('brokers on the same machine are counted once for the default replication f
   )
 })
 
+test('auto.min.insync.replicas.enable gives three replicas a minimum of 2, wherever the factor comes from', () => {
+  const settings = { 'auto.min.insync.replicas.enable': 'true', 'default.replication.factor': '3' }
+  assert.deepEqual(created(THREE, { settings }), [3, '2'])
+  assert.deepEqual(created(THREE, { settings, command: { replicationFactor: 3 } }), [3, '2'])
+  assert.deepEqual(created(THREE, { settings, command: { replicationFactor: 2 } }), [2, undefined])
+  assert.deepEqual(created(THREE, { settings: { ...settings, 'min.insync.replicas': '1' } }), [3, undefined])
+})
+
 test('an explicitly configured value takes precedence over the computed default', () => {
   assert.deepEqual(created(THREE, { settings: { 'default.replication.factor': '1' } }), [1, undefined])
   assert.deepEqual(created(THREE, { settings: { 'default.replication.factor': '3' } }), [3, undefined])

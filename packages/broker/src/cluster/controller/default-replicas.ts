@@ -23,10 +23,15 @@ export function defaultReplicas(image: MetadataImage, config: BrokerConfig): num
 /**
  * Returns the defaults of a topic with the default replication factor. Three replicas get `min.insync.replicas=2`, because otherwise the
  * last in-sync replica could hold the only copy of a record that was acknowledged with `acks=all`. The value is stored with the topic, so
- * that other topics are not affected.
+ * that other topics are not affected. With `auto.min.insync.replicas.enable`, this also applies if the factor was specified.
  */
-export function replicationDefaults(config: BrokerConfig, replicas: number): ReadonlyMap<string, string> {
-  const isGiven = [REPLICATION_FACTOR, MIN_IN_SYNC].some((name) => config.isSet(name))
+export function replicationDefaults(
+  config: BrokerConfig,
+  replicas: number,
+  { isChosen = false } = {},
+): ReadonlyMap<string, string> {
+  const isFactorGiven = isChosen || config.isSet(REPLICATION_FACTOR)
+  const isGiven = config.isSet(MIN_IN_SYNC) || (isFactorGiven && !config.boolean('auto.min.insync.replicas.enable'))
   return new Map(isGiven || replicas < REPLICAS_MAX ? [] : [[MIN_IN_SYNC, '2']])
 }
 

@@ -125,7 +125,7 @@ function planCreateTopic(
   const assignments = isManual ? manual(image, command) : automatic(image, command, context)
   const replicationFactor = assignments[0]!.length
   const isChosen = isManual || command.replicationFactor !== -1
-  const ofReplicas = isChosen ? [] : replicationDefaults(context.config, replicationFactor)
+  const ofReplicas = replicationDefaults(context.config, replicationFactor, { isChosen })
   const defaults = storedDefaults(configs, new Map([...ofReplicas, ...requested]))
   const { topicId: id, leaderEpoch } = attachment ?? { topicId: context.newTopicId(), leaderEpoch: 0 }
   const rules = electionRules(image, context.config)({ id, configs, defaults })
