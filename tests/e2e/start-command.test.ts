@@ -7,7 +7,9 @@ import { test } from 'node:test'
 import { VERSION } from '@ottla/base'
 import { Broker } from '@ottla/broker'
 import { Child } from '../support/child.ts'
+import { reserveAddress } from '../support/ports.ts'
 import { OTTLA, run } from '../support/processes.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
 
 const CLEAN_EXIT = { exitCode: 0, signal: null }
 
@@ -174,4 +176,47 @@ test('warns if the data directory contains data for more brokers than are starte
   const { err } = await ended(...args, '--log-level', 'warn')
   assert.match(err, /"warn".*data for 3 brokers, but only 1 will start: .*--brokers 3/)
   rmSync(data, { recursive: true })
+})
+
+test('--check accepts valid settings without opening the port, the data directory or the store', async () => {
+  using directory = new TempDirectory('check')
+  await using running = await Broker.start({ storage: 'memory', port: 0 })
+  const args = ['start', '--check', '--data', directory.of('data'), '--listen', running.bootstrap]
+  for (const more of [
+    ['--brokers', '2'],
+    ['--set', `metadata.store=etcd://${await reserveAddress()}`],
+  ]) {
+    const { exitCode, output, errors } = await run(OTTLA, [...args, ...more, '--set', 'num.io.threads=8'])
+    assert.deepEqual([exitCode, String(output)], [0, 'The settings are valid\n'], errors)
+    assert.match(errors, /num\.io\.threads has no effect/)
+  }
+  assert.ok(!existsSync(directory.of('data')))
+})
+
+test('--check rejects invalid settings with the message and the exit code of a start', async () => {
+  using directory = new TempDirectory('check')
+  const missing = directory.of('missing')
+  const only = (protocol: string) => [
+    `--set=listeners=${protocol}://127.0.0.1:0`,
+    `--set=inter.broker.listener.name=${protocol}`,
+  ]
+  const plain = only('PLAINTEXT')
+  for (const [args, message] of [
+    [[...plain, '--set=log.retention.hours=7d'], /log\.retention\.hours/],
+    [[...plain, '--set=brokers.per.host=2'], /brokers\.per\.host/],
+    [[...plain, '--brokers=2', '--set=node.id=3'], /node\.id/],
+    [[...plain, `--set=metadata.store=etcds://${await reserveAddress()}?ca=${missing}`], /missing/],
+    [[...plain, '--add-scram', directory.write('users', ['nobody'])], /SCRAM user/],
+    [[...plain, '--http=https://127.0.0.1:0'], /keystore/],
+    [[...only('SSL'), `--set=ssl.keystore.location=${missing}`], /missing/],
+    [[...only('SASL_PLAINTEXT'), '--set=sasl.enabled.mechanisms=SCRAM-SHA512'], /SCRAM-SHA512/],
+  ] as const) {
+    const outcomeOf = async (...more: string[]) => {
+      const { exitCode, errors } = await run(OTTLA, ['start', '--data', directory.of('data'), ...args, ...more])
+      return { exitCode, reason: errors.slice(errors.indexOf('ottla: ')) }
+    }
+    const checked = await outcomeOf('--check')
+    assert.match(checked.reason, message)
+    assert.deepEqual(checked, await outcomeOf())
+  }
 })

@@ -8,7 +8,7 @@ import { nodeBackgroundThreads } from '@ottla/base/threads'
 import { StoreThread } from '@ottla/metadata/thread'
 
 /** Matches the options that make the metadata store thread unnecessary, because the command will not start a single disk-backed broker. */
-const WITHOUT_STORE_THREAD = /^(--brokers(=|$)|(--memory|--help|-h|--version|-V|--warm)$)/
+const WITHOUT_STORE_THREAD = /^(--brokers(=|$)|(--memory|--check|--help|-h|--version|-V|--warm)$)/
 
 async function main(argv: readonly string[]): Promise<number> {
   const needsThread = !argv.some((argument) => WITHOUT_STORE_THREAD.test(argument))

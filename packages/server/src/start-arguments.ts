@@ -82,6 +82,10 @@ export const START_OPTIONS = {
     type: 'boolean',
     help: 'shut down when standard input closes, so that the broker exits with its parent process',
   },
+  check: {
+    type: 'boolean',
+    help: 'only check the settings and the files that they name, and exit with 0 if they are valid.\nIt opens no port, data directory or store, so it can run beside the broker',
+  },
   'log-level': { type: 'string', value: 'LEVEL', help: 'debug, info, warn or error (default info)' },
   'log-format': {
     type: 'string',

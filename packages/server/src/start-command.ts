@@ -9,6 +9,7 @@
 
 import { VERSION } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
+import type { Logger } from '@ottla/base/logging'
 import { availableCores, ExitDeadline, onTerminationSignal } from '@ottla/base/process'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Broker } from '@ottla/broker'
@@ -17,13 +18,15 @@ import type { LocalCluster } from '@ottla/broker/local-cluster'
 import {
   BROKERS_MAX,
   brokersFor,
+  checkClusterOptions,
   configFor,
   httpUrl,
+  optionsOfBroker,
   portsFor,
   type StartOptions,
   withListenersOfFiles,
 } from '@ottla/broker/options'
-import { parseMetadataStore } from '@ottla/config'
+import { type IgnoredKey, parseMetadataStore } from '@ottla/config'
 import type { StoreThread } from '@ottla/metadata/thread'
 import { announceConsole } from './console-address.ts'
 import { duringStartup } from './held-broker.ts'
@@ -92,11 +95,7 @@ async function run(
   if (started === null)
     return logger.info(`Stopped during startup: ${await stopped.promise}`, { event: 'server.startup-interrupted' })
   const all = 'brokers' in started ? started.brokers : [started]
-  for (const { key, reason, isWarning = false } of all[0]!.ignoredSettings) {
-    logger[isWarning ? 'warn' : 'info'](`The setting ${key} has no effect: ${reason}`, {
-      event: 'config.setting-ignored',
-    })
-  }
+  logIgnored(all[0]!.ignoredSettings, logger)
   const mayBeClosed =
     services.some(({ name }) => name === 'registry') && configFor(given).config.isSet('gateway.jwt.secret')
   const closed = mayBeClosed ? (await import('./host/closed-registry.ts')).closedRegistryWarning(given) : null
@@ -121,6 +120,14 @@ async function run(
     await host[Symbol.asyncDispose]()
     deadline.waitFor('the brokers to stop')
     await started[Symbol.asyncDispose]()
+  }
+}
+
+function logIgnored(settings: readonly IgnoredKey[], logger: Logger): void {
+  for (const { key, reason, isWarning = false } of settings) {
+    logger[isWarning ? 'warn' : 'info'](`The setting ${key} has no effect: ${reason}`, {
+      event: 'config.setting-ignored',
+    })
   }
 }
 
@@ -183,9 +190,7 @@ async function startBrokers(options: StartOptions, context: StartContext): Promi
 
 /** Starts the brokers of `--memory`, all in this process, because their metadata store is in its memory. */
 async function startInMemory(options: StartOptions, context: StartContext): Promise<Started> {
-  // Brokers that forget their records at each restart must not join a cluster that outlives them.
-  if (parseMetadataStore(configFor(options).config.text('metadata.store')!).type !== 'embedded')
-    throw new UsageError('Cannot use --memory with etcd or PostgreSQL: remove --memory, or the setting metadata.store')
+  checkMemoryStore(options)
   const { brokers: text } = context.values
   if (text === undefined) {
     const { Broker } = await import('@ottla/broker')
@@ -195,6 +200,12 @@ async function startInMemory(options: StartOptions, context: StartContext): Prom
   const { LocalCluster } = await import('@ottla/broker/local-cluster')
   const given = { ...withListenersOfFiles(options), defaultSettings: testSettings(brokers) }
   return await LocalCluster.start({ ...given, brokers, ...duringStartup(context) })
+}
+
+function checkMemoryStore(options: StartOptions): void {
+  // Brokers that forget their records at each restart must not join a cluster that outlives them.
+  if (parseMetadataStore(configFor(options).config.text('metadata.store')!).type !== 'embedded')
+    throw new UsageError('Cannot use --memory with etcd or PostgreSQL: remove --memory, or the setting metadata.store')
 }
 
 /** Returns the brokers of `brokers.per.host`, or null if there is only one. A standalone broker does not load that code. */
@@ -235,6 +246,24 @@ function requestedBrokers(text: string, options: StartOptions): number {
   throw new UsageError(`Invalid --brokers "${text}": expected a number from 1 to ${BROKERS_MAX}, or "auto"`)
 }
 
+/** Runs `--check`. It checks the first of several brokers, because the others differ only in their ids, ports and directories. */
+async function check(parsed: StartArguments): Promise<void> {
+  const { values } = parsed
+  let options = await withNamedValues(startOptions(parsed))
+  const isInMemory = options.storage === 'memory'
+  if (isInMemory) checkMemoryStore(options)
+  const brokers = requestedBrokers(values.brokers ?? '1', options)
+  if (values.brokers !== undefined) {
+    const given = values['in-process'] === true && !isInMemory ? options : withListenersOfFiles(options)
+    checkClusterOptions({ ...given, brokers })
+    options = optionsOfBroker(given, 1)
+  } else if (!isInMemory) await hostBrokers(options)
+  const { checkSettings } = await import('@ottla/broker/check-settings')
+  const ports = portsFor(options)
+  logIgnored(await checkSettings(options, { ports, hasLocalPeers: brokers > 1 }), ports.logger)
+  process.stdout.write('The settings are valid\n')
+}
+
 /**
  * Returns the exit code: 0 if stopped by a signal, 1 if unable to start or continue, 2 for invalid arguments or configuration. A single
  * broker uses `storeThread` for its metadata store; if `storeThread` is absent, the broker starts its own thread.
@@ -245,6 +274,7 @@ export async function startCommand(argv: readonly string[], storeThread: StoreTh
     if (parsed.values.help) process.stdout.write(helpText())
     else if (parsed.values.version) process.stdout.write(`${VERSION}\n`)
     else if (parsed.values.warm) await warm()
+    else if (parsed.values.check) await check(parsed)
     else {
       const { announce: announcement, 'end-with-stdin': endsWithInput = false } = parsed.values
       const services = enabledServices(parsed.values)

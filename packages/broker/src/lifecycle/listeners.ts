@@ -333,12 +333,8 @@ export class BrokerListeners implements AsyncDisposable {
   /** Returns a function that supplies the HTTP endpoint's certificates for each new connection. Rejects with ConfigError. */
   async httpCertificates(): Promise<() => ServerTls> {
     const { ports, config } = this.#options
-    const { certificateFiles: files, environment, clock, timers, logger } = ports
-    const { ListenerTls } = await import('../network/listener-tls.ts')
-    // Browsers authenticate with a password, so a client certificate is requested only if the HTTP listener's own setting requires it.
-    const kind = { name: HTTP, hasSasl: true, isBetweenBrokers: false, hasPeers: false }
     try {
-      this.#httpTls = new ListenerTls({ ...kind, config, files, environment, clock, timers, logger })
+      this.#httpTls = await httpTls(ports, config)
     } catch (error) {
       throw withWayBack(error, { config: config(), listener: HTTP })
     }
@@ -442,6 +438,15 @@ function withWayBack(error: unknown, { config, listener }: { config: BrokerConfi
   ])
 }
 
+/** Loads the HTTP endpoint's certificates. Rejects with ConfigError. */
+export async function httpTls(ports: BrokerPorts, config: () => BrokerConfig): Promise<ListenerTls> {
+  const { certificateFiles: files, environment, clock, timers, logger } = ports
+  const { ListenerTls } = await import('../network/listener-tls.ts')
+  // Browsers authenticate with a password, so a client certificate is requested only if the HTTP listener's own setting requires it.
+  const kind = { name: HTTP, hasSasl: true, isBetweenBrokers: false, hasPeers: false }
+  return new ListenerTls({ ...kind, config, files, environment, clock, timers, logger })
+}
+
 interface ListenerSecurity extends AsyncDisposable {
   /** The listener's certificates. */
   readonly tls?: ListenerTls
@@ -455,7 +460,7 @@ interface ListenerSecurity extends AsyncDisposable {
  * Creates the certificates (for TLS) and the mechanisms (for SASL) that a listener's security protocol needs. The code is loaded lazily,
  * because most brokers use neither. Rejects with ConfigError.
  */
-async function listenerSecurity(
+export async function listenerSecurity(
   protocol: SecurityProtocol,
   options: Omit<ListenerTlsOptions, 'hasSasl'> & SaslOptions,
 ): Promise<ListenerSecurity> {
