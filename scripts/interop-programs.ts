@@ -693,6 +693,13 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['root', 'iproute2', 'iptables', 'etcd', LIBRDKAFKA, 'Helm', 'kubectl', 'Kubernetes’ server programs'],
   },
   {
+    name: 'chart-cluster',
+    path: 'chaos/kubernetes/mistakes.ts',
+    usage: '--kubeconfig FILE --image NAME:TAG --old-image NAME:TAG [--power-off COMMAND] [--librdkafka]',
+    summary: 'Takes a release of the chart under load through an upgrade, a typo, a lost node and scaling',
+    needs: ['Helm', 'kubectl', 'openssl', 'a Kubernetes cluster with three nodes'],
+  },
+  {
     name: 'chart-manifests',
     path: 'chaos/kubernetes/manifests.ts',
     summary: 'Generates the manifests in deploy/kubernetes from the Helm chart',

@@ -224,6 +224,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     },
     { files: ['tests/chaos/crash/librdkafka'], cores: 0.8 },
     { files: ['tests/chaos/objects/azurite'] },
+    { files: within('tests/compat', 'chart-check', 'chart-etcd') },
     {
       name: 'other clients',
       files: [

@@ -82,3 +82,41 @@ jobs:
       - run: npm run interop -- "$PROGRAM"
         env:
           PROGRAM: ${{ matrix.program }}
+
+  compose:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - run: docker build -f deploy/Dockerfile -t localhost/ottla:new .
+      - run: npm ci
+      - run: npm run interop -- compose localhost/ottla:new
+        env:
+          DOCKER_HOST: unix:///var/run/docker.sock
+
+  # The runner's image has Docker, kind, kubectl and Helm.
+  chart:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - run: docker build -f deploy/Dockerfile -t localhost/ottla:new .
+      - run: npm ci
+      - name: Build the image of the last release
+        run: |
+          commit=$(sh scripts/node26 -p "require('./tests/support/releases.ts').releases().at(-1).commit")
+          git archive "$commit" | docker build -f deploy/Dockerfile -t localhost/ottla:old -
+      - name: Create the cluster
+        run: |
+          kind create cluster --kubeconfig "$RUNNER_TEMP/kubeconfig" --config - <<END
+          kind: Cluster
+          apiVersion: kind.x-k8s.io/v1alpha4
+          nodes: [{ role: control-plane }, { role: worker }, { role: worker }, { role: worker }]
+          END
+          kind load docker-image localhost/ottla:new localhost/ottla:old
+          kubectl --kubeconfig "$RUNNER_TEMP/kubeconfig" wait --for=condition=Ready nodes --all --timeout=5m
+      - run: |
+          npm run interop -- chart-cluster --kubeconfig "$RUNNER_TEMP/kubeconfig" \
+            --image localhost/ottla:new --old-image localhost/ottla:old --power-off "docker kill \$NODE"

@@ -10,28 +10,20 @@ metadata:
     app.kubernetes.io/instance: "ottla-single"
     app.kubernetes.io/name: "ottla"
 ---
+# The installed size, with which the next upgrade is compared. The brokers' settings are in their pod template.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: ottla-single-config
+  name: ottla-single-release
   namespace: "ottla"
   labels:
     app.kubernetes.io/component: "broker"
     app.kubernetes.io/instance: "ottla-single"
     app.kubernetes.io/name: "ottla"
 data:
-  ottla-single-broker-0.properties: |
-    node.id=0
-    advertised.listeners=CLIENT://ottla-single-broker-0.ottla-single-broker.ottla.svc:9092,INTERNAL://ottla-single-broker-0.ottla-single-broker.ottla.svc:9091
-    config.providers=directory,env
-    config.providers.directory.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider
-    config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
-    default.replication.factor=1
-    inter.broker.listener.name=INTERNAL
-    listener.security.protocol.map=CLIENT:PLAINTEXT,INTERNAL:PLAINTEXT,EXTERNAL:PLAINTEXT
-    listeners=CLIENT://:9092,INTERNAL://:9091
-    log.dirs=/var/lib/kafka/data/log
-    min.insync.replicas=1
+  brokers: "1"
+  brokersPerPod: "1"
+  minInSync: "1"
 ---
 # The bootstrap address.
 apiVersion: v1
@@ -84,11 +76,14 @@ metadata:
     app.kubernetes.io/name: "ottla"
   annotations:
     ottla/layout: "etcd.enabled=false, etcd.url=unset, tls.enabled=false"
+    ottla/min-in-sync: "1"
 spec:
   serviceName: ottla-single-broker
   replicas: 1
   # A broker that is down must not keep the others from starting. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
+  # Without this, Kubernetes adds a partition of 0, with which every deleted pod returns with the new revision, even if the rollout is stuck.
+  updateStrategy: { type: RollingUpdate }
   selector:
     matchLabels:
       app.kubernetes.io/name: ottla
@@ -101,7 +96,7 @@ spec:
         app.kubernetes.io/instance: "ottla-single"
         app.kubernetes.io/name: "ottla"
       annotations:
-        ottla/settings: "d60c1155997a98e2b6589de5ade29a56669953ef10822c9f9bc34906414a9229"
+        kubectl.kubernetes.io/default-container: "broker"
     spec:
       # Otherwise a Service with the name "kafka" would set variables that look like settings.
       enableServiceLinks: false
@@ -124,6 +119,59 @@ spec:
             topologyKey: kubernetes.io/hostname
       serviceAccountName: ottla-single-broker
       terminationGracePeriodSeconds: 60
+      initContainers:
+        - name: settings
+          image: "localhost/ottla:0.7.0-dev"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+          command:
+            - sh
+            - -c
+            - |
+              # Writes the settings files of this pod's brokers. The first two arguments are the directories of the release's ConfigMap and of the files.
+              set -eu
+              release=$$1 directory=$$2 ordinal=$${POD_NAME##*-}
+              shift 2
+              if [ -e "$$release/brokers" ] && [ "$$ordinal" -ge "$$(cat "$$release/brokers")" ]; then
+                echo "Cannot start $$POD_NAME. To add brokers, raise the chart's value \"brokers\" instead of scaling the StatefulSet" >&2
+                exit 1
+              fi
+              if [ -n "$${COMMAND_SETTINGS:-}" ]; then printf '%s\n' "$$COMMAND_SETTINGS" > "$$directory/command.properties"; fi
+              # Each broker has five arguments.
+              while [ $$# -gt 0 ]; do
+                file=$$1 first_id=$$2 advertised=$$3 external_addresses=$$4 settings=$$5
+                shift 5
+                if [ -n "$$external_addresses" ]; then
+                  advertised="$$advertised,EXTERNAL://$$(echo "$$external_addresses," | cut -d , -f $$((ordinal + 1)))"
+                fi
+                printf 'node.id=%s\nadvertised.listeners=%s\n%s\n' $$((first_id + ordinal)) "$$advertised" "$$settings" > "$$directory/$$file"
+              done
+            - write-settings
+            - /mnt/ottla/release
+            - /mnt/shared/config
+            - $(POD_NAME).properties
+            - "0"
+            - CLIENT://$(POD_NAME).ottla-single-broker.ottla.svc:9092,INTERNAL://$(POD_NAME).ottla-single-broker.ottla.svc:9091
+            - ""
+            - |-
+              config.providers=directory,env
+              config.providers.directory.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider
+              config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
+              default.replication.factor=1
+              inter.broker.listener.name=INTERNAL
+              listener.security.protocol.map=CLIENT:PLAINTEXT,INTERNAL:PLAINTEXT,EXTERNAL:PLAINTEXT
+              listeners=CLIENT://:9092,INTERNAL://:9091
+              log.dirs=/var/lib/kafka/data/log
+          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"1","memory":"1Gi"}}
+          volumeMounts:
+            - { name: ottla-release, mountPath: /mnt/ottla/release, readOnly: true }
+            - { name: config, mountPath: /mnt/shared/config }
       containers:
         - name: broker
           image: "localhost/ottla:0.7.0-dev"
@@ -134,16 +182,15 @@ spec:
             capabilities: { drop: [ALL] }
           env:
             - name: POD_NAME
-              valueFrom:
-                fieldRef: { fieldPath: metadata.name }
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: OTTLA_BOOTSTRAP
+              value: $(POD_NAME).ottla-single-broker.ottla.svc:9091
             - name: OTTLA_CONFIG
               value: /mnt/shared/config/$(POD_NAME).properties
             - name: OTTLA_CONFIG_REQUIRED
               value: 'true'
             - name: OTTLA_HTTP
               value: 0.0.0.0:9644
-            - name: OTTLA_BOOTSTRAP
-              value: $(POD_NAME).ottla-single-broker.ottla.svc:9091
           ports:
             - { name: client, containerPort: 9092 }
             - { name: internal, containerPort: 9091 }
@@ -170,7 +217,9 @@ spec:
         - name: tmp
           emptyDir: {}
         - name: config
-          configMap: { name: ottla-single-config }
+          emptyDir: {}
+        - name: ottla-release
+          configMap: { name: ottla-single-release, optional: true }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,10 +1,11 @@
 /** Tests what Helm renders from the chart. Skipped unless `helm` is on the PATH. `npm run interop -- chart` installs the chart. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { cpSync } from 'node:fs'
+import { cpSync, globSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parseProperties } from '@ottla/base'
 import { parseAllDocuments } from 'yaml'
+import { expanded } from '../chaos/kubernetes/objects.ts'
 import { CHART, PRODUCTION, THREE_BROKERS } from '../chaos/kubernetes/release.ts'
 import { succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
@@ -29,11 +30,28 @@ const named = (objects: Rendered[], suffix: string) => objects.find(({ metadata 
 const setOf = (objects: Rendered[], component: string) => named(ofKind(objects, 'StatefulSet'), component)
 const podsOf = (objects: Rendered[]) => objects.flatMap(({ spec }) => spec?.template ?? [])
 
-/** The settings of each broker, by the name of its file. */
+/** Runs a pod's first init container, in a release with that many pods. It writes into the directory. */
+function writeSettings(pod: Rendered, { name, brokers, into }: { name: string; brokers: number; into: TempDirectory }) {
+  into.write('brokers', [String(brokers)])
+  const env = { PATH: process.env['PATH']!, POD_NAME: name }
+  const [command, ...args] = pod.spec.initContainers[0].command.map((text: string) =>
+    text.startsWith('/mnt/') ? into.path : expanded(text, env),
+  )
+  return spawnSync(command, args, { env, encoding: 'utf8' })
+}
+
+/** The settings of each broker, by the name of its file. They come from the pod template alone. */
 function settingsOf(objects: Rendered[]): Map<string, Record<string, string>> {
-  const files = Object.entries<string>(named(objects, '-config').data).filter(([name]) => name.includes('-broker-'))
+  using into = new TempDirectory('settings')
+  const { metadata, spec } = setOf(objects, 'broker')
+  for (let ordinal = 0; ordinal < spec.replicas; ordinal++)
+    assert.equal(
+      writeSettings(spec.template, { name: `${metadata.name}-${ordinal}`, brokers: spec.replicas, into }).status,
+      0,
+    )
+  const names = globSync('*.properties', { cwd: into.path }).toSorted()
   const parsed = (text: string) => Object.fromEntries(parseProperties(text).map(({ key, value }) => [key, value]))
-  return new Map(files.map(([name, text]) => [name, parsed(text)]))
+  return new Map(names.map((name) => [name, parsed(readFileSync(into.of(name), 'utf8'))]))
 }
 
 test(
@@ -60,7 +78,7 @@ test(
   },
 )
 
-test('the secret of the console’s client comes from a Secret, and not from the ConfigMap', HELM, async () => {
+test('the secret of the console’s client comes from a Secret, and not from the pod template', HELM, async () => {
   const consoleClientSecret = { name: 'console-oidc', key: 'secret' }
   const objects = await render({ sasl: { consoleClientSecret } })
   for (const settings of settingsOf(objects).values())
@@ -101,7 +119,7 @@ test('common labels and annotations reach every object and pod as text, and no i
   }
   assert.deepEqual(
     podsOf(objects).map(({ metadata }) => metadata.annotations.mesh),
-    ['on', 'on', ''],
+    ['on', 'on', '', ''],
   )
   const fixed = (all: Rendered[]) => all.map(({ spec }) => [spec?.selector, spec?.volumeClaimTemplates])
   assert.deepEqual(fixed(objects), fixed(plain))
@@ -169,7 +187,10 @@ test('cert-manager issues only the certificates that have no existing Secret', H
       .every((one) => 'listener.name.client.ssl.keystore.location' in one),
   )
   const all = await render({ tls: { secrets: { client: 'a', internal: 'b', etcd: 'c' } } })
-  assert.doesNotMatch(JSON.stringify(all), /cert-manager\.io|tls-combined|-tls"/)
+  assert.doesNotMatch(
+    JSON.stringify(all.filter(({ data }) => !data?.['check-upgrade.mts'])),
+    /cert-manager\.io|tls-combined|-tls"/,
+  )
   const { spec } = named(await render({ clusterDomain: 'k8s.example', tls: { duration: '720h' } }), '-client')
   assert.deepEqual([spec.dnsNames.at(-1), spec.duration], ['shop-ottla.kafka.svc.k8s.example', '720h'])
 })
@@ -196,3 +217,57 @@ test('as a subchart, it has a condition, and two aliases select only their own p
     assert.deepEqual(both.flatMap(selects), [true, false, false, true])
   }
 })
+
+test('settings reach the brokers as text', HELM, async () => {
+  const text = 'é $(POD_NAME) $$ `id` "a" \'b\' %s \\n\n# c'
+  for (const settings of settingsOf(await render({ settings: { 'console.token': text } })).values())
+    assert.equal(settings['console.token'], text)
+})
+
+test('more brokers change no existing pod, and a pod that kubectl scale adds does not start', HELM, async () => {
+  const podOf = async (brokers: number) =>
+    setOf(await render({ brokers }, { files: [THREE_BROKERS] }), 'broker').spec.template
+  const pod = await podOf(3)
+  assert.deepEqual(await podOf(5), pod)
+  using into = new TempDirectory('settings')
+  const { status, stderr } = writeSettings(pod, { name: 'ottla-broker-3', brokers: 3, into })
+  assert.equal(status, 1)
+  assert.match(stderr, /raise the chart's value "brokers"/)
+})
+
+test('METADATA_STORE is the URL that the brokers use', HELM, async () => {
+  const storesOf = (objects: Rendered[]) =>
+    setOf(objects, 'broker').spec.template.spec.containers[0].env.flatMap(({ name, value }: Rendered) =>
+      name === 'METADATA_STORE' ? expanded(value, { PASSWORD: 'secret' }) : [],
+    )
+  const objects = await render({})
+  assert.deepEqual(storesOf(objects), [settingsOf(objects).values().next().value!['metadata.store']])
+  const etcd = { url: `etcd://a$$b:\${env:PASSWORD}@host` }
+  assert.deepEqual(storesOf(await render({ etcd }, { files: [] })), ['etcd://a$$b:secret@host'])
+  const extraEnv = [{ name: 'METADATA_STORE', value: 'own' }]
+  assert.deepEqual(storesOf(await render({ etcd, extraEnv }, { files: [] })), ['own'])
+})
+
+test(
+  'the check gets the brokers’ variables and volumes, but waits for none that the upgrade may create',
+  HELM,
+  async () => {
+    const values = {
+      postgresql: { urlSecret: { name: 'store', key: 'url' } },
+      extraVolumes: [{ name: 'own', secret: { secretName: 'own' } }],
+      extraVolumeMounts: [{ name: 'own', mountPath: '/own' }],
+    }
+    const objects = await render(values, { files: [] })
+    const sources = podsOf(objects).map(
+      ({
+        spec: {
+          containers: [{ env, volumeMounts }],
+          volumes,
+        },
+      }) => [env.at(-1).valueFrom.secretKeyRef, volumes.at(-1).secret, volumeMounts.at(-1).mountPath],
+    )
+    const expected = (more: object) => [{ name: 'store', key: 'url', ...more }, { secretName: 'own', ...more }, '/own']
+    assert.deepEqual(sources, [expected({}), expected({ optional: true })])
+    assert.equal(named(await render({ checkJob: { enabled: false } }), '-check'), undefined)
+  },
+)

@@ -29,10 +29,11 @@ export class CertificateAuthority implements Disposable {
     return this.#directory.of('ca.key')
   }
 
-  /** Issues a certificate that is valid both for a server at 127.0.0.1 and for client authentication. */
-  async certify(name: string): Promise<CertifiedKey> {
+  /** Issues a certificate that is valid both for a server at 127.0.0.1 or the given DNS names, and for client authentication. */
+  async certify(name: string, hosts: readonly string[] = []): Promise<CertifiedKey> {
     const signer = ['-CA', this.cert, '-CAkey', this.key]
-    const uses = ['basicConstraints=CA:FALSE', 'subjectAltName=IP:127.0.0.1', 'extendedKeyUsage=serverAuth,clientAuth']
+    const names = ['IP:127.0.0.1', ...hosts.map((host) => `DNS:${host}`)]
+    const uses = ['basicConstraints=CA:FALSE', `subjectAltName=${names}`, 'extendedKeyUsage=serverAuth,clientAuth']
     return await this.#request(name, [...signer, ...uses.flatMap((use) => ['-addext', use])])
   }
 

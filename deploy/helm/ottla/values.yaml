@@ -134,6 +134,14 @@ applyJob:
   affinity: {}
   # Empty means 100m of CPU and 256Mi of memory.
   resources: {}
+# The Job that rejects an upgrade or a rollback with invalid settings, or one that would remove a broker with replicas.
+checkJob:
+  enabled: true
+  # Empty means the value of applyJob.
+  podLabels: {}
+  podAnnotations: {}
+  affinity: {}
+  resources: {}
 
 # Whether two broker pods, or two etcd members, must not share a node. Turn it off only for trials; to use more cores, see brokersPerPod.
 onePerNode: true

@@ -11,7 +11,14 @@ const VARIANTS = { 'one-broker': ['ottla-single'], 'three-brokers': ['ottla-clus
 export async function manifests(): Promise<Map<string, string>> {
   const files = new Map<string, string>()
   for (const [name, [release, ...values]] of Object.entries(VARIANTS)) {
-    const { output } = await succeed('helm', ['template', release!, CHART, '--namespace=ottla', ...values])
+    const { output } = await succeed('helm', [
+      'template',
+      release!,
+      CHART,
+      '--namespace=ottla',
+      '--no-hooks',
+      ...values,
+    ])
     const text = output.toString().replaceAll(/^(# Source: .*| *)\n/gm, '')
     files.set(`${REPOSITORY}deploy/kubernetes/${name}.yaml`, HEADER + text)
   }

@@ -27,8 +27,13 @@ export interface Container {
 }
 
 export interface FileSource {
-  readonly configMap?: { readonly name: string }
-  readonly secret?: { name?: string; secretName?: string; items?: readonly { key: string; path: string }[] }
+  readonly configMap?: { readonly name: string; readonly optional?: boolean }
+  readonly secret?: {
+    name?: string
+    optional?: boolean
+    secretName?: string
+    items?: readonly { key: string; path: string }[]
+  }
   readonly serviceAccountToken?: { readonly path: string }
 }
 
@@ -70,4 +75,9 @@ export interface Certificate {
     readonly ipAddresses?: readonly string[]
     readonly additionalOutputFormats?: readonly { readonly type: string }[]
   }
+}
+
+/** Expands `$(NAME)` and `$$` in a command or a variable, as the kubelet does. */
+export function expanded(text: string, variables: Readonly<Record<string, string>>): string {
+  return text.replaceAll(/\$\$|\$\((\w+)\)/g, (all, name) => (name === undefined ? '$' : (variables[name] ?? all)))
 }

@@ -1,6 +1,7 @@
 /** Writes a pod's volumes below a directory. A pod has no file system of its own here, so its paths get that directory as a prefix. */
 import { chownSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { REPOSITORY } from '../../support/processes.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import type { ControlPlane } from './control-plane.ts'
 import type { FileSource, Files, Pod } from './objects.ts'
@@ -17,7 +18,9 @@ export class PodFiles {
   }
 
   relocate(text: string): string {
-    return text.replaceAll(/(?<![\w/])\/(?:mnt|var\/lib)\//g, (path) => this.root + path)
+    return text
+      .replaceAll(/(?<![\w/])\/(?:mnt|var\/lib)\//g, (path) => this.root + path)
+      .replace('/etc/kafka/docker/', `${REPOSITORY}deploy/`)
   }
 
   /** A claim's directory outlives the pod. All other volumes start afresh. */
@@ -42,11 +45,11 @@ export class PodFiles {
 
   async #contents({ configMap, secret, serviceAccountToken }: FileSource): Promise<[name: string, text: string][]> {
     if (configMap !== undefined) {
-      const files = await this.#files(`configmaps/${configMap.name}`)
+      const files = await this.#files(`configmaps/${configMap.name}`, configMap.optional)
       return Object.entries(files).map(([name, text]) => [name, this.relocate(text)])
     }
     if (secret !== undefined) {
-      const files = await this.#files(`secrets/${secret.secretName ?? secret.name}`)
+      const files = await this.#files(`secrets/${secret.secretName ?? secret.name}`, secret.optional)
       const items = secret.items ?? Object.keys(files).map((key) => ({ key, path: key }))
       return items.map(({ key, path }) => [path, Buffer.from(files[key]!, 'base64').toString()])
     }
@@ -60,8 +63,9 @@ export class PodFiles {
     return `/api/v1/namespaces/${this.#pod.metadata.namespace}`
   }
 
-  async #files(path: string): Promise<Files['data']> {
+  async #files(path: string, isOptional = false): Promise<Files['data']> {
     const get = () => this.#plane.call<Files>(`GET ${this.#namespace}/${path}`)
+    if (isOptional) return (await get())?.data ?? {}
     await waitUntil(`${path} exists`, async () => (await get()) !== null, { timeoutMs: 120_000 })
     return (await get())!.data
   }

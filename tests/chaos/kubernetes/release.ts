@@ -13,19 +13,24 @@ const OLD_REVISION = '8a7fb3eac'
 
 export const json = (name: string, value: unknown) => `--set-json=${name}=${JSON.stringify(value)}`
 
-/** Extracts the chart of release 0.3.0 from the Git history, and returns its path. */
-export async function oldChartIn(directory: TempDirectory): Promise<string> {
+/** Extracts the chart of a release, by default 0.3.0, from the Git history, and returns its path. */
+export async function oldChartIn(directory: TempDirectory, revision = OLD_REVISION): Promise<string> {
   const archive = directory.of('chart.tgz')
-  const args = ['archive', '--prefix=ottla/', `--output=${archive}`, `${OLD_REVISION}:deploy/helm/ottla`]
+  const args = ['archive', '--prefix=ottla/', `--output=${archive}`, `${revision}:deploy/helm/ottla`]
   await succeed('git', args, { cwd: REPOSITORY })
   await succeed('tar', ['--extract', `--file=${archive}`, `--directory=${directory.path}`])
   return directory.of('ottla')
 }
 
-interface StatefulSet {
+export interface StatefulSet {
   readonly metadata: { readonly generation: number }
   readonly spec: { readonly replicas: number }
   readonly status: { observedGeneration?: number; updatedReplicas?: number; readyReplicas?: number; replicas: number }
+}
+
+export function isRolledOut({ metadata, spec, status }: StatefulSet): boolean {
+  const counts = [status.replicas, status.updatedReplicas, status.readyReplicas]
+  return status.observedGeneration === metadata.generation && counts.every((count) => count === spec.replicas)
 }
 
 export class Release implements AsyncDisposable {
@@ -58,13 +63,10 @@ export class Release implements AsyncDisposable {
   }
 
   async rolledOut(): Promise<void> {
-    const isDone = ({ metadata, spec, status }: StatefulSet) =>
-      status.observedGeneration === metadata.generation &&
-      [status.replicas, status.updatedReplicas, status.readyReplicas].every((count) => count === spec.replicas)
     const path = `/apis/apps/v1/namespaces/${this.namespace}/statefulsets`
     await waitUntil(
       'the rollout',
-      async () => (await this.cluster.plane.list<StatefulSet>(path)).every(isDone),
+      async () => (await this.cluster.plane.list<StatefulSet>(path)).every(isRolledOut),
       PATIENCE,
     )
   }

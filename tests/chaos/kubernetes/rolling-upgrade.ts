@@ -8,14 +8,13 @@ import { systemTimers } from '@ottla/base/time'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { STEADY_KINDS, SteadyClient } from '../hosts/steady-client.ts'
-import { tallyOf, undelivered } from '../hosts/tally.ts'
 import { ZONES } from './control-plane.ts'
+import { PARTITIONS, progress, verify } from './load.ts'
 import type { Files } from './objects.ts'
 import { PATIENCE, PRODUCTION, Release, THREE_BROKERS } from './release.ts'
 import type { RunningPod } from './running-pod.ts'
 import type { TestCluster } from './test-cluster.ts'
 
-const PARTITIONS = 3
 const PASSWORD = 'a,"b" $(c)\\d'
 const LAG_MS = 30_000
 const BOOTSTRAPS: Readonly<Record<string, string>> = {
@@ -81,13 +80,6 @@ async function startClients({ cluster }: Release, stack: AsyncDisposableStack): 
   return clients
 }
 
-async function progress(clients: readonly SteadyClient[]): Promise<void> {
-  for (const { acked, failures, topic } of clients) {
-    const goal = acked.length + 500
-    await waitUntil(`writes to ${topic}`, () => acked.length >= goal || { missing: String(failures[0]) }, PATIENCE)
-  }
-}
-
 /** Records, for each broker that stops, how many partitions were under-replicated just before. */
 function watchStops(cluster: TestCluster): string[] {
   const stops: string[] = []
@@ -121,20 +113,4 @@ async function holdBackLastBroker(cluster: TestCluster, old: readonly RunningPod
 
 async function get({ host }: RunningPod, path: string): Promise<string> {
   return await fetch(`http://${host.address}:9644${path}`).then((response) => response.text(), String)
-}
-
-async function verify({ topic, acked, read, failures }: SteadyClient, release: Release): Promise<string> {
-  const lines = (await release.ottla(['consume', topic, '--format', '%p %o %v\\n'])).trim().split('\n')
-  const all = lines.map((line) => line.split(' ').map(Number))
-  for (let partition = 0; partition < PARTITIONS; partition++) {
-    const stored = all
-      .filter(([at]) => at === partition)
-      .map(([, offset, number]) => ({ offset: offset!, number: number! }))
-    const isHere = (seen: { partition: number }) => seen.partition === partition
-    await waitUntil(`the consumer of ${topic}`, () => undelivered(stored, read.filter(isHere)) === 0, PATIENCE)
-    const tally = tallyOf({ acked: acked.filter(isHere), stored, delivered: read.filter(isHere) })
-    assert.deepEqual(tally, { lost: 0, twice: 0, reordered: 0, misplaced: 0 })
-  }
-  assert.deepEqual(failures, [])
-  return `${topic}: ${acked.length} acknowledged, ${all.length} stored, none lost, duplicated or rejected`
 }

@@ -1,13 +1,14 @@
 /** Runs one pod as a kubelet would, but as plain processes in a network namespace: its containers, its probes and its status. */
 import { systemTimers } from '@ottla/base/time'
-import { REPOSITORY } from '../../support/processes.ts'
+
 import type { Host } from '../hosts/hosts.ts'
 import type { ControlPlane } from './control-plane.ts'
 import { LoggedProcess } from './logged-process.ts'
 import type { Container, Pod, Probe } from './objects.ts'
+import { expanded } from './objects.ts'
 import { PodFiles } from './pod-files.ts'
 
-const IMAGE_COMMAND = [`${REPOSITORY}deploy/run`]
+const IMAGE_COMMAND = ['/etc/kafka/docker/run']
 
 export interface PodPlace {
   readonly plane: ControlPlane
@@ -51,8 +52,7 @@ export class RunningPod {
       KUBERNETES_SERVICE_HOST: plane.host,
       KUBERNETES_SERVICE_PORT: String(plane.port),
     }
-    const expand = (text: string) =>
-      this.#files.relocate(text).replaceAll(/\$\((\w+)\)/g, (all, name) => env[name] ?? all)
+    const expand = (text: string) => expanded(this.#files.relocate(text), env)
     const fields: Record<string, unknown> = {
       'metadata.name': this.pod.metadata.name,
       'spec.nodeName': this.pod.spec.nodeName,

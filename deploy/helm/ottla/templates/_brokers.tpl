@@ -28,3 +28,13 @@ A slot is a broker's position in its pod. Nothing about a slot depends on the nu
 {{- $host := (first .).host -}}
 {{ contains ":" $host | ternary (printf "[%s]" $host) $host }}:{{ include "ottla.externalPort" . }}
 {{- end }}
+
+{{/* The bootstrap addresses of the chart's Jobs. */}}
+{{- define "ottla.internalAddresses" -}}
+{{- range until (int .Values.brokers) }}{{ if . }},{{ end }}{{ include "ottla.host" (list $ "broker" .) }}:9091{{ end }}
+{{- end }}
+
+{{/* The brokers' StatefulSet as JSON. It is empty before the installation, and for tools that only render the chart. */}}
+{{- define "ottla.installedSet" -}}
+{{ lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-broker" (include "ottla.name" .)) | toJson }}
+{{- end }}

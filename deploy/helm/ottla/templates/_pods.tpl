@@ -1,4 +1,4 @@
-{{/* The parts that all pods share. `own` is the map with a component's own values: the top level, `etcd` or `applyJob`. */}}
+{{/* The parts that all pods share. `own` is the map with a component's own values: the top level, `etcd` or a Job's. */}}
 
 {{/* Takes the root context, a component, `own`, and the chart's annotations. */}}
 {{- define "ottla.podMetadata" -}}

@@ -60,10 +60,22 @@ broker.rack: ${directory:/mnt/zone:name}
 {{- end }}
 {{- end }}
 
+{{/*
+The default of min.insync.replicas. Existing topics inherit it, so a release keeps its first value. The charts up to 0.6.0 derived it from
+the current size. A minimum of 1 is not written into the settings, where it would replace the automatic minimum of newer topics.
+*/}}
+{{- define "ottla.minInSync" -}}
+{{- $set := include "ottla.installedSet" . | fromJson }}
+{{- $brokers := dig "spec" "replicas" 0 $set | default .Values.brokers | int }}
+{{- dig "metadata" "annotations" "ottla/min-in-sync" (ge $brokers 3 | ternary 2 1) $set }}
+{{- end }}
+
 {{/* The replication factor is explicit, because the broker's default depends on how many brokers have started so far. */}}
 {{- define "ottla.defaultSettings" -}}
 default.replication.factor: {{ min .Values.brokers 3 }}
-min.insync.replicas: {{ ge (int .Values.brokers) 3 | ternary 2 1 }}
+{{- if eq (include "ottla.minInSync" .) "2" }}
+min.insync.replicas: 2
+{{- end }}
 {{- if .Values.sasl.enabled }}
 sasl.enabled.mechanisms: SCRAM-SHA-256,SCRAM-SHA-512
 {{- end }}
@@ -78,4 +90,16 @@ exponent.
 {{- range $name, $value := $settings }}
 {{ $name }}={{ kindIs "string" $value | ternary $value (toJson $value) | replace "\\" "\\\\" | replace "\n" "\\n" | replace "\r" "\\r" }}
 {{- end }}
+{{- end }}
+
+{{/* The client settings of the `ottla` command, with TLS. */}}
+{{- define "ottla.commandProperties" -}}
+security.protocol=SSL
+{{- if include "ottla.existingSecret" (list . "internal") }}
+config.providers=directory
+config.providers.directory.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider
+{{- end }}
+{{ include "ottla.keystore" (list . "internal") | replace ": " "=" }}
+ssl.truststore.type=PEM
+ssl.truststore.location=/mnt/tls/internal/ca.crt
 {{- end }}

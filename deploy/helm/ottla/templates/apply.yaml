@@ -10,10 +10,6 @@
 {{- $_ := set (unset $user "passwordSecret") "passwordFile" (printf "/mnt/passwords/%d" $at) }}
 {{- end }}
 {{- end }}
-{{- $brokers := list }}
-{{- range until (int .Values.brokers) }}
-{{- $brokers = append $brokers (printf "%s:9091" (include "ottla.host" (list $ "broker" .))) }}
-{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -46,7 +42,7 @@ spec:
           command: [ottla, apply, /mnt/apply/cluster.json, --execute{{ range .Values.apply.prune }}, --prune, {{ . }}{{ end }}]
           env:
             - name: OTTLA_BOOTSTRAP
-              value: {{ join "," $brokers }}
+              value: {{ include "ottla.internalAddresses" . }}
             {{- if .Values.tls.enabled }}
             - name: OTTLA_COMMAND_CONFIG
               value: /mnt/shared/config/command.properties
@@ -72,7 +68,7 @@ spec:
           configMap: { name: {{ $name }}-apply }
         {{- if .Values.tls.enabled }}
         - name: config
-          configMap: { name: {{ $name }}-config }
+          configMap: { name: {{ $name }}-release }
         - name: tls
           secret: { secretName: {{ include "ottla.tlsSecret" (list . "internal") }} }
         {{- end }}

@@ -1,14 +1,10 @@
 {{- $name := include "ottla.name" . }}
 {{- $listeners := .Values.tls.enabled | ternary (include "ottla.certifiedListeners" . | splitList " ") list }}
 {{- $slots := include "ottla.slots" . | fromJsonArray }}
-{{- $addresses := list }}
-{{- if .Values.external.enabled }}
-{{- range .Values.external.brokers }}{{ $addresses = append $addresses (include "ottla.externalAddress" (list . (first $slots))) }}{{ end }}
-{{- end }}
-{{- $annotations := dict "ottla/layout" (include "ottla.layout" .) }}
+{{- $podName := "valueFrom: { fieldRef: { fieldPath: metadata.name } }" }}
+{{- $annotations := dict "ottla/layout" (include "ottla.layout" .) "ottla/min-in-sync" (include "ottla.minInSync" .) }}
 {{- if ne .Chart.Name "ottla" }}{{ $_ := set $annotations "ottla/alias" .Chart.Name }}{{ end }}
-{{- $podAnnotations := dict "ottla/settings" (list (include "ottla.properties" (list . (first $slots))) $addresses | toJson | sha256sum) }}
-{{- if gt (len $slots) 1 }}{{ $_ := set $podAnnotations "kubectl.kubernetes.io/default-container" "broker" }}{{ end }}
+{{- $podAnnotations := dict "kubectl.kubernetes.io/default-container" "broker" }}
 {{- $podLabels := .Values.podLabels | default dict | deepCopy }}
 {{- if ((.Values.cloudIdentity).azure).clientId }}{{ $_ := set $podLabels "azure.workload.identity/use" "true" }}{{ end }}
 apiVersion: apps/v1
@@ -20,6 +16,8 @@ spec:
   replicas: {{ int .Values.brokers }}
   # A broker that is down must not keep the others from starting. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
+  # Without this, Kubernetes adds a partition of 0, with which every deleted pod returns with the new revision, even if the rollout is stuck.
+  updateStrategy: { type: RollingUpdate }
   selector:
     matchLabels:
       {{- include "ottla.selector" (list . "broker") | nindent 6 }}
@@ -31,12 +29,13 @@ spec:
       {{- include "ottla.spread" (list . "broker" .Values) | trim | nindent 6 }}
       serviceAccountName: {{ include "ottla.serviceAccount" . }}
       terminationGracePeriodSeconds: 60
-      {{- if .Values.zones.enabled }}
       initContainers:
+        {{- include "ottla.settingsContainer" (list . $podName .Values.resources) | nindent 8 }}
+      {{- if .Values.zones.enabled }}
         - name: zone
           {{- include "ottla.image" . | nindent 10 }}
           {{- include "ottla.containerSecurity" . | nindent 10 }}
-          command: [node, /mnt/shared/config/zone.mjs, {{ quote .Values.zones.label }}, /mnt/api/token, /mnt/zone/name]
+          command: [node, /mnt/ottla/release/zone.mjs, {{ quote .Values.zones.label }}, /mnt/api/token, /mnt/zone/name]
           env:
             - name: NODE_NAME
               valueFrom:
@@ -45,7 +44,7 @@ spec:
               value: /mnt/api/ca.crt
           resources: {{ toJson .Values.resources }}
           volumeMounts:
-            - { name: config, mountPath: /mnt/shared/config, readOnly: true }
+            - { name: ottla-release, mountPath: /mnt/ottla/release, readOnly: true }
             - { name: api, mountPath: /mnt/api, readOnly: true }
             - { name: zone, mountPath: /mnt/zone }
       {{- end }}
@@ -56,33 +55,10 @@ spec:
           {{- include "ottla.containerSecurity" $ | nindent 10 }}
           env:
             - name: POD_NAME
-              valueFrom:
-                fieldRef: { fieldPath: metadata.name }
-            - name: OTTLA_CONFIG
-              value: /mnt/shared/config/$(POD_NAME){{ .suffix }}.properties
-            - name: OTTLA_CONFIG_REQUIRED
-              value: 'true'
-            - name: OTTLA_HTTP
-              value: 0.0.0.0:{{ add 9644 .metricsPort }}
+              {{ $podName }}
             - name: OTTLA_BOOTSTRAP
               value: $(POD_NAME).{{ $name }}-broker.{{ $.Release.Namespace }}.svc:{{ add 9091 .port }}
-            {{- if $.Values.tls.enabled }}
-            - name: OTTLA_COMMAND_CONFIG
-              value: /mnt/shared/config/command.properties
-            {{- end }}
-            {{- with ($.Values.postgresql).urlSecret }}
-            - name: METADATA_STORE
-              valueFrom:
-                secretKeyRef: { name: {{ quote .name }}, key: {{ quote .key }} }
-            {{- end }}
-            {{- with $.Values.sasl.consoleClientSecret }}
-            - name: CONSOLE_CLIENT_SECRET
-              valueFrom:
-                secretKeyRef: { name: {{ quote .name }}, key: {{ quote .key }} }
-            {{- end }}
-            {{- with $.Values.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "ottla.brokerEnv" (list $ .) | nindent 12 }}
           ports:
             - { name: client{{ .suffix }}, containerPort: {{ add 9092 .port }} }
             - { name: internal{{ .suffix }}, containerPort: {{ add 9091 .port }} }
@@ -105,31 +81,20 @@ spec:
             failureThreshold: 6
           resources: {{ toJson $.Values.resources }}
           volumeMounts:
-            - { name: data, mountPath: /var/lib/kafka/data }
-            - { name: tmp, mountPath: /tmp }
-            - { name: config, mountPath: /mnt/shared/config, readOnly: true }
             {{- range $listeners }}
             - { name: tls-{{ . }}, mountPath: /mnt/tls/{{ . }}, readOnly: true }
             {{- end }}
             {{- if $.Values.zones.enabled }}
             - { name: zone, mountPath: /mnt/zone, readOnly: true }
             {{- end }}
-            {{- with $.Values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "ottla.brokerMounts" $ | nindent 12 }}
         {{- end }}
       volumes:
-        - name: tmp
-          emptyDir: {}
-        - name: config
-          configMap: { name: {{ $name }}-config }
         {{- range $listeners }}
         - name: tls-{{ . }}
           secret: { secretName: {{ include "ottla.tlsSecret" (list $ .) }} }
         {{- end }}
         {{- if .Values.zones.enabled }}
-        - name: zone
-          emptyDir: {}
         # Only the init container gets a token for the Kubernetes API.
         - name: api
           projected:
@@ -137,9 +102,7 @@ spec:
               - serviceAccountToken: { path: token, expirationSeconds: 600 }
               - configMap: { name: kube-root-ca.crt }
         {{- end }}
-        {{- with .Values.extraVolumes }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "ottla.brokerVolumes" . | nindent 8 }}
   {{- include "ottla.claim" .Values.storage | nindent 2 }}
 {{- if gt (int .Values.brokers) 1 }}
 ---

@@ -3,9 +3,19 @@
 {{- $scheme := .Values.tls.enabled | ternary "https" "http" }}
 {{- $own := printf "%s://$(POD_NAME).%s.%s.svc" $scheme $name .Release.Namespace }}
 {{- $members := list }}
+{{- $clientUrls := list }}
 {{- range until 3 }}
+{{- $clientUrls = append $clientUrls (printf "%s://%s:2379" $scheme (include "ottla.host" (list $ "etcd" .))) }}
 {{- $members = append $members (printf "%s-%d=%s://%s:2380" $name . $scheme (include "ottla.host" (list $ "etcd" .))) }}
 {{- end }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "ottla.metadata" (list . "etcd" "-etcd") | nindent 2 }}
+data:
+  join-etcd.mts: |
+    {{- .Files.Get "files/join-etcd.mts" | trim | nindent 4 }}
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -33,38 +43,61 @@ spec:
       {{- include "ottla.selector" (list . "etcd") | nindent 6 }}
   template:
     metadata:
-      {{- include "ottla.podMetadata" (list . "etcd" .Values.etcd dict) | nindent 6 }}
+      {{- include "ottla.podMetadata" (list . "etcd" .Values.etcd (dict "kubectl.kubernetes.io/default-container" "etcd")) | nindent 6 }}
     spec:
       {{- include "ottla.pod" . | nindent 6 }}
       {{- include "ottla.spread" (list . "etcd" .Values.etcd) | trim | nindent 6 }}
-      containers:
-        - name: etcd
-          image: {{ quote .Values.etcd.image }}
+      # etcd's image has no shell, so Ottla's decides how the member starts.
+      initContainers:
+        - name: join
+          {{- include "ottla.image" . | nindent 10 }}
           {{- include "ottla.containerSecurity" . | nindent 10 }}
           env:
             - name: POD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
           command:
-            - etcd
-            - --name=$(POD_NAME)
-            - --data-dir=/var/lib/etcd/data
-            - --listen-client-urls={{ $scheme }}://0.0.0.0:2379
-            - --listen-peer-urls={{ $scheme }}://0.0.0.0:2380
-            - --listen-metrics-urls=http://0.0.0.0:2381
-            - --advertise-client-urls={{ $own }}:2379
-            - --initial-advertise-peer-urls={{ $own }}:2380
-            - --initial-cluster={{ join "," $members }}
-            - --auto-compaction-mode=revision
-            - --auto-compaction-retention=10000
+            - node
+            - /mnt/join/join-etcd.mts
+            - /mnt/config/etcd.json
+            - |
+              {
+                "name": "$(POD_NAME)",
+                "data-dir": "/var/lib/etcd/data",
+                "listen-client-urls": "{{ $scheme }}://0.0.0.0:2379",
+                "listen-peer-urls": "{{ $scheme }}://0.0.0.0:2380",
+                "listen-metrics-urls": "http://0.0.0.0:2381",
+                "advertise-client-urls": "{{ $own }}:2379",
+                "initial-advertise-peer-urls": "{{ $own }}:2380",
+                "initial-cluster": "{{ join "," $members }}",
+                {{- if .Values.tls.enabled }}
+                {{- range list "client" "peer" }}
+                "{{ . }}-transport-security": {
+                  "cert-file": "/mnt/tls/tls.crt",
+                  "key-file": "/mnt/tls/tls.key",
+                  "trusted-ca-file": "/mnt/tls/ca.crt",
+                  "client-cert-auth": true
+                },
+                {{- end }}
+                {{- end }}
+                "enable-grpc-gateway": true,
+                "auto-compaction-mode": "revision",
+                "auto-compaction-retention": "10000"
+              }
+            - {{ join "," $clientUrls }}
+          resources: {{ toJson .Values.etcd.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/etcd, readOnly: true }
+            - { name: join, mountPath: /mnt/join, readOnly: true }
+            - { name: config, mountPath: /mnt/config }
             {{- if .Values.tls.enabled }}
-            {{- range list "" "peer-" }}
-            - --{{ . }}cert-file=/mnt/tls/tls.crt
-            - --{{ . }}key-file=/mnt/tls/tls.key
-            - --{{ . }}trusted-ca-file=/mnt/tls/ca.crt
-            - --{{ . }}client-cert-auth
+            - { name: tls, mountPath: /mnt/tls, readOnly: true }
             {{- end }}
-            {{- end }}
+      containers:
+        - name: etcd
+          image: {{ quote .Values.etcd.image }}
+          {{- include "ottla.containerSecurity" . | nindent 10 }}
+          command: [etcd, --config-file=/mnt/config/etcd.json]
           ports:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
@@ -80,12 +113,19 @@ spec:
           resources: {{ toJson .Values.etcd.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/etcd }
-      {{- if .Values.tls.enabled }}
+            - { name: config, mountPath: /mnt/config, readOnly: true }
+            {{- if .Values.tls.enabled }}
             - { name: tls, mountPath: /mnt/tls, readOnly: true }
+            {{- end }}
       volumes:
+        - name: join
+          configMap: { name: {{ $name }} }
+        - name: config
+          emptyDir: {}
+        {{- if .Values.tls.enabled }}
         - name: tls
           secret: { secretName: {{ include "ottla.tlsSecret" (list . "etcd") }} }
-      {{- end }}
+        {{- end }}
   {{- include "ottla.claim" .Values.etcd.storage | nindent 2 }}
 ---
 {{ include "ottla.budget" (list . "etcd") }}

@@ -77,7 +77,7 @@
     {{- fail (printf "Cannot use settings.%s: the chart derives it from its other values" $setting) }}
   {{- end }}
 {{- end }}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-broker" $name) }}
+{{- with include "ottla.installedSet" . | fromJson }}
   {{- $installed := dig "metadata" "annotations" "ottla/layout" "" . }}
   {{- if ne $installed (include "ottla.layout" $) }}
     {{- fail (printf "Cannot change the metadata store or TLS of a running release (%s): install a second release, and migrate the topics" $installed) }}
