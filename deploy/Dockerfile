@@ -6,19 +6,23 @@ COPY . .
 RUN npm install && mkdir /package && npm pack --pack-destination /package
 
 FROM $BASE
-# The Kerberos library, for SASL GSSAPI. A base image without apt-get has to bring its own.
+# The Kerberos library for SASL GSSAPI, nc for health checks, and an init process. A base image without apt-get has to bring them, and Bash.
 RUN if command -v apt-get; then \
-  apt-get update && apt-get install --yes --no-install-recommends libgssapi-krb5-2 && rm -r /var/lib/apt/lists/*; fi
+  apt-get update && apt-get install --yes --no-install-recommends libgssapi-krb5-2 netcat-openbsd tini && rm -r /var/lib/apt/lists/*; fi \
+  && tini --version
 COPY --from=build /package /package
-COPY --chmod=755 deploy/run deploy/health /etc/kafka/docker/
-# The command is run once, so that its compile cache is part of the image. The container may run as any user, so all may write the data.
+COPY --chmod=755 deploy/run deploy/health deploy/kafka-script deploy/make-paths /etc/kafka/docker/
+# The command is run once, so that its compile cache is part of the image.
 # The two libraries get the credentials for Azure's and Google's object stores.
-RUN npm install --global /package/*.tgz @azure/identity@4.14.1 google-auth-library@11.4.1 \
-  && rm -r /package && ottla start --warm \
-  && mkdir -p /var/lib/kafka/data /mnt/shared/config && chown 1000:1000 /var/lib/kafka/data && chmod 1777 /var/lib/kafka/data
+RUN npm install --global --cache /package/cache /package/*.tgz @azure/identity@4.14.1 google-auth-library@11.4.1 \
+  && rm -rf /package /tmp/node-compile-cache && ottla start --warm && /etc/kafka/docker/make-paths
 # This is the user "node". Kubernetes can verify runAsNonRoot only for a number.
 USER 1000:1000
 VOLUME ["/var/lib/kafka/data"]
 EXPOSE 9092
+# The scripts leave markers for the health check here, which is writable under a read-only root too.
+ENV OTTLA_MARKERS=/dev/shm
 HEALTHCHECK --interval=5s --start-period=30s CMD ["/etc/kafka/docker/health"]
+# The kernel drops a signal that process 1 does not handle, so the broker would miss a SIGTERM while it loads.
+ENTRYPOINT ["tini", "-s", "--"]
 CMD ["/etc/kafka/docker/run"]

@@ -678,6 +678,19 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['what platforms needs', 'root for arm64'],
   },
   {
+    name: 'compose',
+    path: 'compat/compose/run.ts',
+    usage: 'IMAGE [NAME…]',
+    summary: "Runs the image in Docker, in our Compose files and in twenty that are written for Kafka's images",
+    needs: ['a Docker engine in DOCKER_HOST', 'Compose 2.24', 'openssl'],
+  },
+  {
+    name: 'scripts-record',
+    path: 'compat/kafka-scripts/record.ts',
+    summary: "Records the output of Kafka's scripts, with which a test compares the image's scripts",
+    needs: [KAFKA],
+  },
+  {
     name: 'image',
     path: 'compat/image/run.ts',
     usage: 'DEBIAN_DIRECTORY',

@@ -16,6 +16,8 @@ x-settings: &settings
   # On one machine, the default is one replica.
   KAFKA_DEFAULT_REPLICATION_FACTOR: 3
   KAFKA_MIN_INSYNC_REPLICAS: 2
+  # For `docker exec … ottla`. Inside a container, the addresses for the host do not lead to the other brokers.
+  OTTLA_BOOTSTRAP: localhost:19092
 
 services:
   etcd:

@@ -1,6 +1,6 @@
 /**
  * Tests the container's start script with the environment variables of the apache/kafka image. The image itself needs a container
- * engine, and is not tested here.
+ * engine: see compose/run.ts.
  */
 import assert from 'node:assert/strict'
 import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -295,4 +295,40 @@ test('startup fails if any parent directory of server.properties is not searchab
   chmodSync(above, 0o700)
   assert.equal(exitCode, 1)
   assert.match(errors, /^Cannot reach .*server\.properties: /)
+})
+
+test('a Bitnami service admits its users with each mechanism, and no other client', async () => {
+  using directory = container()
+  const users = ['KAFKA_CLIENT_USERS=ann,bob', 'KAFKA_CLIENT_PASSWORDS=a,"b"\\$]']
+  await using broker = launch(directory, ['KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://127.0.0.1:0', ...users], [SCRIPT])
+  await broker.ready()
+  const { bootstrap } = broker
+  for (const mechanism of ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] as const) {
+    await using _ = await openClient({ bootstrap, sasl: { mechanism, username: 'bob', password: '"b"\\$]' } })
+    const sasl = { mechanism, username: 'user', password: 'bitnami' }
+    await assert.rejects(openClient({ bootstrap, sasl }), { name: 'AuthenticationError' })
+  }
+  await assert.rejects(openClient({ bootstrap }))
+})
+
+test("another image's data directory is used, unless the image's own has data", async () => {
+  using directory = container()
+  const { env } = instead(directory, 'echo "$KAFKA_LOG_DIRS $KAFKA_CFG_NODE_ID$KAFKA_CFG_LOG_DIRS"')
+  const own = directory.of('own')
+  mkdirSync(`${own}/lost+found`, { recursive: true })
+  const start = async (mount: string, variables = {}): Promise<string> => {
+    const mounts = directory.write('mounts', [`1 1 8:1 /bitnami ${mount} rw - ext4 /dev/sda1 rw`])
+    const places = { OTTLA_VOLUME: own, OTTLA_MOUNTS: mounts, KAFKA_CFG_NODE_ID: '0' }
+    return String((await run(SCRIPT, [], { env: { ...env, ...places, ...variables } })).output).trim()
+  }
+  for (const mount of ['/bitnami', '/bitnami/kafka', '/bitnami/kafka/data'])
+    assert.equal(await start(mount), '/bitnami/kafka/data 0')
+  assert.equal(await start('/bitnami/kafka/config'), `${own} 0`)
+  assert.equal(await start('/bitnami', { KAFKA_CFG_LOG_DIRS: '/a' }), '/a 0')
+  assert.equal(await start('/bitnami', { KAFKA_LOG_DIRS: '/b' }), '/b 0')
+  writeFileSync(`${own}/meta.properties`, 'node.id=0\n')
+  assert.equal(await start('/bitnami'), `${own} 0`)
+  assert.equal(await start('/', { KAFKA_CFG_LOG_DIRS: `/a, ${own}` }), `/a, ${own} 0`)
+  writeFileSync(`${own}/meta.properties`, 'node.id=1\n')
+  assert.equal(await start('/bitnami', { KAFKA_CFG_LOG_DIRS: '/a' }), own, 'Release 0.6.0 ignored both variables')
 })

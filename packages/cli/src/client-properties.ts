@@ -26,11 +26,16 @@ export interface PropertiesFile {
   readonly values: ClientProperties
 }
 
-/** Reads the properties file. Rejects with UsageError if it cannot be read. */
-export async function clientProperties(context: CommandContext, path: string): Promise<ClientProperties> {
+/** Reads the properties file, if there is one, and applies the overrides. Rejects with UsageError if it cannot be read. */
+export async function clientProperties(
+  context: CommandContext,
+  path: string | null,
+  { overrides = [] }: { readonly overrides?: readonly (readonly [string, string])[] } = {},
+): Promise<ClientProperties> {
   const { disk, environment = {} } = context
-  const entries = entriesOf(disk, path)
-  const values = new Map(entries.map(({ key, value }) => [key, value]))
+  const entries = path === null ? [] : entriesOf(disk, path)
+  const source = path ?? 'the options'
+  const values = new Map([...entries.map(({ key, value }) => [key, value] as const), ...overrides])
   const readText = (file: string): string => decodeText(disk.readFile(file)).text
   const namesIn = (directory: string): string[] | null => {
     try {
@@ -53,10 +58,10 @@ export async function clientProperties(context: CommandContext, path: string): P
   const base = await import('@ottla/base')
   try {
     const providers = new base.ConfigProviders(values, { readFile: readText, environment })
-    return resolvedBy((name) => provided(providers, name, { text: values.get(name), path }))
+    return resolvedBy((name) => provided(providers, name, { text: values.get(name), path: source }))
   } catch (error) {
     if (!(error instanceof base.ProviderSettingsError)) throw error
-    throw new UsageError(`${error.message} (${path})`)
+    throw new UsageError(`${error.message} (${source})`)
   }
 }
 

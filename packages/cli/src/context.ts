@@ -38,7 +38,7 @@ export interface CommandContext {
 /** The client settings that `-X NAME=VALUE` and `--command-config FILE` can set. */
 export type ClientSettings = Pick<
   ClientOptions,
-  'clientId' | 'connectTimeoutMs' | 'requestTimeoutMs' | 'sasl' | 'kerberos'
+  'clientId' | 'connectTimeoutMs' | 'requestTimeoutMs' | 'sasl' | 'kerberos' | 'waitForBrokersMs'
 > & {
   /** The TLS settings for connecting to brokers. They can only be set in a properties file. */
   readonly tls?: ClientTls

@@ -12,7 +12,10 @@ const VERDICT_COMMANDS = ['broker can-stop', 'cluster restart']
 /** Resolves with the exit code when all output is written. Writes errors to standard error, and never rejects. */
 export async function runCommand(args: readonly string[], context: CommandContext): Promise<number> {
   const { streams } = context
-  const exitCode = await runToCompletion(args, context)
+  const exitCode =
+    args[0] === 'kafka-script'
+      ? await (await import('./kafka-scripts/run.ts')).runKafkaScript(args.slice(1), context)
+      : await runToCompletion(args, context)
   await streams.drained()
   const failure = outputFailure(streams)
   if (failure === null) return exitCode

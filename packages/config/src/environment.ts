@@ -42,12 +42,15 @@ export function settingsFromEnvironment(
 
 const OF_PROTECTION =
   /^KAFKA_(CFG_)?(SSL|SASL|SECURITY|AUTHORIZER|ACL|SUPER|ALLOW|CONSOLE|LISTENERS?|INTER_BROKER|(MAX_)?CONNECTIONS?|SOCKET_REQUEST|PRINCIPAL|DELEGATION)(_|$)/
-/** Matches the variables that Kubernetes sets for a service. */
-const OF_SERVICE = /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?)$/
+
+/** Whether the variable is one of those that Kubernetes sets for a service. */
+export function isOfService(variable: string): boolean {
+  return /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?)$/.test(variable)
+}
 
 /** Whether an unrecognized variable looks like a security setting. */
 export function looksLikeSecuritySetting(variable: string): boolean {
-  return OF_PROTECTION.test(variable) && !OF_SERVICE.test(variable)
+  return OF_PROTECTION.test(variable) && !isOfService(variable)
 }
 
 /** Finds a setting whose name differs only in its word separators, or in one letter. */

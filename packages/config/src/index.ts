@@ -21,7 +21,7 @@ export {
   OF_STORES,
   storedListenerProblems,
 } from './dynamic-listeners.ts'
-export { looksLikeSecuritySetting, settingsFromEnvironment } from './environment.ts'
+export { type EnvironmentSettings, looksLikeSecuritySetting, settingsFromEnvironment } from './environment.ts'
 export {
   type BrokerCredentials,
   brokerCredentials,

@@ -3,11 +3,11 @@
 
 import { decodeText, nearest, util } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
-import { type LogLevel, NodeLogger } from '@ottla/base/logging'
+import { type Logger, type LogLevel, NodeLogger } from '@ottla/base/logging'
 import { DiskWatchdog, schedulerStats } from '@ottla/base/process'
 import { systemClock } from '@ottla/base/time'
 import type { InitialTopics, StartOptions } from '@ottla/broker/options'
-import { isSecret, looksLikeSecuritySetting, settingsFromEnvironment } from '@ottla/config'
+import { type EnvironmentSettings, isSecret, looksLikeSecuritySetting, settingsFromEnvironment } from '@ottla/config'
 import { topicNameProblem } from '@ottla/metadata'
 import { SERVICES, type ServiceEntry, settingNames } from './services.ts'
 import type { LogSettings } from './supervisor/ipc-messages.ts'
@@ -92,6 +92,7 @@ export const START_OPTIONS = {
     value: 'FORMAT',
     help: 'human or json (default: human on a terminal, otherwise json)',
   },
+  'image-env': { type: 'boolean' },
   warm: { type: 'boolean' },
   version: { type: 'boolean', short: 'V', help: 'print the version' },
   help: { type: 'boolean', short: 'h', help: 'print this help' },
@@ -140,7 +141,9 @@ export function startOptions({ values, positionals, tokens }: StartArguments): S
   const options: { -readonly [K in keyof StartOptions]: StartOptions[K] } = {
     files: positionals.map((name) => ({ name, text: readConfigFile(name, logger) })),
     settings: {
-      ...(values.env ? environmentSettings(foreignSettings, logger) : {}),
+      ...(values.env && !values['image-env']
+        ? environmentSettings(settingsFromEnvironment(process.env, foreignSettings), logger)
+        : {}),
       ...argumentSettings(tokens, logger),
     },
     foreignSettings,
@@ -218,8 +221,11 @@ function argumentSettings(tokens: StartArguments['tokens'], logger: NodeLogger):
   return Object.fromEntries(settings)
 }
 
-function environmentSettings(foreignSettings: readonly string[], logger: NodeLogger): StartOptions['settings'] & {} {
-  const { settings, others, misspelt } = settingsFromEnvironment(process.env, foreignSettings)
+/** Returns the settings, and logs the variables that are ignored. Throws UsageError for a misspelt one. */
+export function environmentSettings(
+  { settings, others, misspelt }: EnvironmentSettings,
+  logger: Logger,
+): StartOptions['settings'] & {} {
   const problems = Array.from(
     misspelt,
     ([name, meant]) => `The variable ${name} matches no setting: did you mean ${meant}?`,

@@ -249,7 +249,7 @@ function requestedBrokers(text: string, options: StartOptions): number {
 /** Runs `--check`. It checks the first of several brokers, because the others differ only in their ids, ports and directories. */
 async function check(parsed: StartArguments): Promise<void> {
   const { values } = parsed
-  let options = await withNamedValues(startOptions(parsed))
+  let options = await resolvedOptions(parsed)
   const isInMemory = options.storage === 'memory'
   if (isInMemory) checkMemoryStore(options)
   const brokers = requestedBrokers(values.brokers ?? '1', options)
@@ -280,7 +280,7 @@ export async function startCommand(argv: readonly string[], storeThread: StoreTh
       const services = enabledServices(parsed.values)
       const start: RunOptions['start'] = (options, context) =>
         startBrokers(options, { ...parsed, ...context, storeThread })
-      const options = await withNamedValues(startOptions(parsed))
+      const options = await resolvedOptions(parsed)
       using deadline = new ExitDeadline(logSettings(parsed.values))
       await run(options, { start, endsWithInput, announcement, services, deadline })
     }
@@ -288,6 +288,12 @@ export async function startCommand(argv: readonly string[], storeThread: StoreTh
   } catch (error) {
     return explain(error)
   }
+}
+
+async function resolvedOptions(parsed: StartArguments): Promise<StartOptions> {
+  const options = startOptions(parsed)
+  const image = parsed.values['image-env'] ? await import('./image-environment.ts') : null
+  return await withNamedValues(image?.withImageEnvironment(options, process.env) ?? options)
 }
 
 function explain(error: unknown): number {

@@ -31,6 +31,8 @@ export interface ProduceOptions extends EncodingOptions {
   readonly compression?: NonNullable<ProducerOptions['compression']>
   readonly acks?: 'all' | '1' | '0'
   readonly quiet?: boolean
+  /** Replaces the parser that the other options describe. */
+  readonly parse?: LineParser
 }
 
 /** How long an interrupted command waits for pending records to be acknowledged, in ms. */
@@ -46,7 +48,7 @@ const REPARTITION_ADVICE = 'To choose the partitions by key instead, add --repar
 export async function produce(context: CommandContext, topic: string, options: ProduceOptions): Promise<void> {
   const { streams, signal } = context
   const leftOut = new LeftOutRecords()
-  const parse = parserOf(context, options, leftOut)
+  const parse = options.parse ?? parserOf(context, options, leftOut)
   const encode = await encoderOf(context, topic, options)
   const { file = '-', encoding, json = false, quiet = false, whole = false } = options
   const lines = (whole ? wholeInput : inputLines)(file === '-' ? streams.input() : streams.file(file), {

@@ -28,7 +28,7 @@ export interface ResetOptions extends BrokerOptions {
 }
 
 /** How to find the new offset of a partition. */
-type Target =
+export type Target =
   | { readonly kind: 'offset' | 'before-end' | 'shift'; readonly count: number }
   | { readonly kind: 'look-up'; readonly at: OffsetSpec }
   /** Finds the offset by the timestamp of the group's next record, or of its last record if the group has consumed everything. */
@@ -150,7 +150,7 @@ function beyondText(beyond: readonly PlannedOffset[], target: Target | null): st
 }
 
 /** Computes the new offsets. `beyond` lists the partitions whose requested offset exceeds the log end offset. */
-async function planOf(
+export async function planOf(
   client: Client,
   resets: readonly Reset[],
   { current, signal }: { current: ReadonlyMap<string, number>; signal: AbortSignal },

@@ -1,0 +1,117 @@
+/** `kafka-consumer-groups.sh --reset-offsets`, on the planner of `ottla group reset-offsets`. */
+import type { Client } from '@ottla/client'
+import { alterGroupOffsets } from '@ottla/client/admin'
+import { partitionKey } from '@ottla/client/consumer'
+import { parsePosition, UsageError } from '../arguments.ts'
+import { planOf, type Target } from '../commands/reset-offsets.ts'
+import { type CommandContext, print } from '../context.ts'
+import { committedOffsets, describeGroup } from '../coordinators.ts'
+import { throwFirst } from '../exit-codes.ts'
+import { parseTopicPartitions, resolvePartitions } from '../topic-partitions.ts'
+import { columnsText, linesText } from './java-text.ts'
+import type { ScriptOptions } from './options.ts'
+
+export const RESET_OPTIONS = {
+  topic: 'list',
+  'all-topics': 'flag',
+  'dry-run': 'flag',
+  execute: 'flag',
+  export: 'flag',
+  'to-earliest': 'flag',
+  'to-latest': 'flag',
+  'to-current': 'flag',
+  'to-offset': 'value',
+  'to-datetime': 'value',
+  'by-duration': 'value',
+  'shift-by': 'value',
+} as const
+
+type Options = Omit<ScriptOptions<keyof typeof RESET_OPTIONS>, 'given'>
+
+const TARGETS = [
+  'to-earliest',
+  'to-latest',
+  'to-current',
+  'to-offset',
+  'to-datetime',
+  'by-duration',
+  'shift-by',
+] as const
+const END: Target = { kind: 'look-up', at: 'end' }
+const DURATION = /^P(?=.)(?:(\d+)D)?(?:T(?=.)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$/i
+const DURATION_UNITS_MS = [86_400_000, 3_600_000, 60_000, 1000]
+
+export async function resetGroups(
+  context: CommandContext,
+  client: Client,
+  { groups, options }: { readonly groups: readonly string[]; readonly options: Options },
+): Promise<void> {
+  const { signal } = context
+  const target = targetOf(options, context.clock.wallMs())
+  options.oneOf(['topic', 'all-topics'])
+  const mode = options.oneOf(['execute', 'dry-run'], 'dry-run')
+  if (!options.has(mode))
+    context.streams.writeError('WARN: No action will be performed as the --execute option is missing.\n')
+  const selected = await resolvePartitions(client, options.all('topic').map(parseTopicPartitions), signal)
+  const rows: (string | number)[][] = []
+  for (const group of groups) {
+    const { error, members, state } = await describeGroup(client, group, signal)
+    if (error !== null && error.error !== 'GROUP_ID_NOT_FOUND') throw error
+    if (members.length > 0) {
+      const problem = `Assignments can only be reset if the group '${group}' is inactive`
+      await print(context, `\nError: ${problem}, but the current state is ${state}.\n`)
+      continue
+    }
+    const committed = await committedOffsets(client, group, signal)
+    const current = new Map(committed.map((one) => [partitionKey(one), one.offset]))
+    const resets = (options.has('topic') ? selected : committed).map((one) => {
+      return { ...one, target: options.has('to-current') && !current.has(partitionKey(one)) ? END : target }
+    })
+    const { plan } = await planOf(client, resets, { current, signal })
+    const offsets = plan.map(({ topic, partition, new: offset }) => ({ topic, partition, offset }))
+    if (mode === 'execute')
+      throwFirst((await alterGroupOffsets(client, group, { offsets, signal })).map((one) => one.error))
+    rows.push(...offsets.map(({ topic, partition, offset }) => [group, topic, partition, offset]))
+  }
+  const text = options.has('export')
+    ? `${linesText(
+        rows.map((row) =>
+          row
+            .slice(groups.length === 1 ? 1 : 0)
+            .map(csvField)
+            .join(),
+        ),
+      )}\n`
+    : `\n${columnsText({ GROUP: 15, TOPIC: 15, PARTITION: 10, 'NEW-OFFSET': 0 }, rows)}`
+  await print(context, text)
+}
+
+function csvField(cell: string | number): string {
+  return /[",\r\n]/.test(`${cell}`) ? `"${`${cell}`.replaceAll('"', '""')}"` : `${cell}`
+}
+
+function targetOf(options: Options, nowMs: number): Target {
+  const name = options.oneOf(TARGETS)
+  const bounds = { min: Number.MIN_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER }
+  if (name === 'to-earliest') return { kind: 'look-up', at: 'beginning' }
+  if (name === 'to-latest') return END
+  if (name === 'to-current') return { kind: 'shift', count: 0 }
+  if (name === 'to-offset') return { kind: 'offset', count: options.integer(name, bounds)! }
+  if (name === 'shift-by') return { kind: 'shift', count: options.integer(name, bounds)! }
+  const text = options.required(name)
+  const timeMs = name === 'by-duration' ? nowMs - durationMsOf(text) : timeMsOf(text, nowMs)
+  return { kind: 'look-up', at: { timestampMs: Math.max(0, timeMs) } }
+}
+
+function durationMsOf(text: string): number {
+  const parts = DURATION.exec(text)
+  if (parts === null) throw new UsageError(`Invalid --by-duration "${text}": expected PnDTnHnMnS`)
+  return Math.round(DURATION_UNITS_MS.reduce((sum, unitMs, at) => sum + unitMs * Number(parts[at + 1] ?? 0), 0))
+}
+
+/** As in Kafka, a time without a zone is in UTC. */
+function timeMsOf(text: string, nowMs: number): number {
+  const position = text.includes('T') ? parsePosition(/T.*[Z+-]/.test(text) ? text : `${text}Z`, nowMs) : null
+  if (position?.kind === 'time') return position.timeMs
+  throw new UsageError(`Invalid --to-datetime "${text}": expected YYYY-MM-DDThh:mm:ss.sss`)
+}
