@@ -248,6 +248,7 @@ test('the container’s defaults apply if a mounted server.properties sets no li
     ['num.partitions=2', advertised, 'PLAINTEXT://0.0.0.0:29092 /var/lib/kafka/data'],
     ['#listeners=X\nadvertised.listeners=PLAINTEXT://a:9092\nlog.dir = /d', {}, 'PLAINTEXT://:9092 '],
     [' listeners : PLAINTEXT://:1\nlog.dirs=/d', advertised, ' '],
+    ['listeners=SASL_SSL://:1', { KAFKA_CFG_LISTENERS: 'PLAINTEXT://:2' }, ' /var/lib/kafka/data'],
     ['listeners=PLAINTEXT://:1', { KAFKA_LISTENERS: 'PLAINTEXT://:2' }, 'PLAINTEXT://:2 /var/lib/kafka/data'],
     ['\ufefflisteners=SASL_SSL://:1\r\nlog.dirs=/d\r\n', advertised, ' '],
   ] as const) {
@@ -324,11 +325,12 @@ test("another image's data directory is used, unless the image's own has data", 
   for (const mount of ['/bitnami', '/bitnami/kafka', '/bitnami/kafka/data'])
     assert.equal(await start(mount), '/bitnami/kafka/data 0')
   assert.equal(await start('/bitnami/kafka/config'), `${own} 0`)
-  assert.equal(await start('/bitnami', { KAFKA_CFG_LOG_DIRS: '/a' }), '/a 0')
+  assert.equal(await start('/bitnami', { KAFKA_CFG_LOG_DIRS: '/a' }), `${own} 0`)
+  assert.equal(await start('/a', { KAFKA_CFG_LOG_DIRS: '/a/b/' }), '/a/b/ 0')
   assert.equal(await start('/bitnami', { KAFKA_LOG_DIRS: '/b' }), '/b 0')
   writeFileSync(`${own}/meta.properties`, 'node.id=0\n')
   assert.equal(await start('/bitnami'), `${own} 0`)
   assert.equal(await start('/', { KAFKA_CFG_LOG_DIRS: `/a, ${own}` }), `/a, ${own} 0`)
   writeFileSync(`${own}/meta.properties`, 'node.id=1\n')
-  assert.equal(await start('/bitnami', { KAFKA_CFG_LOG_DIRS: '/a' }), own, 'Release 0.6.0 ignored both variables')
+  assert.equal(await start('/a', { KAFKA_CFG_LOG_DIRS: '/a' }), own, 'Release 0.6.0 ignored both variables')
 })

@@ -1,7 +1,8 @@
 /** Runs a file of patterns/. Each follows a pattern of public Compose files for Kafka, and has its expected outcome in `x-expect`. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { chmodSync, readFileSync } from 'node:fs'
 import { parse } from 'yaml'
+import { TempDirectory } from '../../support/temp-directory.ts'
 import { type Engine, Project } from './project.ts'
 
 interface Expectation {
@@ -21,6 +22,12 @@ interface Expectation {
 export async function runPattern(engine: Engine, path: string): Promise<string> {
   const file = parse(readFileSync(path, 'utf8'))
   const { bootstrap = 'kafka:9092', topics = [], isSecured, persists, refusal, remedy }: Expectation = file['x-expect']
+  // The public files mount their scripts and settings from the host.
+  using mounted = new TempDirectory('mounted')
+  for (const [name, { content }] of Object.entries<{ content: string }>(file.configs ?? {})) {
+    file.configs[name] = { file: mounted.write(name, [content]) }
+    chmodSync(mounted.of(name), 0o644)
+  }
   await using project = new Project(engine, file)
   if (refusal !== undefined) {
     assert.deepEqual(await project.up(), { kafka: 2 })

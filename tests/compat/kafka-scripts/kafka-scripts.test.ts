@@ -68,6 +68,7 @@ test('what a script lacks is rejected by its name, before it connects', async ()
     ['kafka-console-producer --line-reader a.B', /--line-reader is not supported/],
     ['kafka-console-consumer --topic a --formatter a.B', /Unsupported --formatter "a.B"/],
     ['kafka-console-consumer --topic a --property print.epoch=true', /print.epoch is not supported/],
+    ['kafka-console-consumer --topic a --value-deserializer a.B', /Unsupported value.deserializer "a.B"/],
     ['kafka-configs --describe --entity-type broker-loggers', /Unsupported --entity-type "broker-loggers"/],
     ['kafka-configs --alter --broker= --add-config a=1', /needs a name/],
     ['kafka-consumer-groups --delete --group a --dry-run', /--dry-run can be used only with --reset-offsets/],
@@ -126,15 +127,17 @@ test('credentials come from a file, from options that override it, or from the J
 test('a link runs the script of its name, and makes a container without a broker healthy', async () => {
   using directory = new TempDirectory('scripts')
   symlinkSync(OTTLA, directory.of('ottla'))
-  symlinkSync(`${REPOSITORY}deploy/kafka-script`, directory.of('kafka-storage.sh'))
+  for (const name of ['kafka-storage.sh', 'kafka-topics'])
+    symlinkSync(`${REPOSITORY}deploy/kafka-script`, directory.of(name))
   const env = {
     PATH: `${directory.path}:${process.env['PATH']}`,
     OTTLA_MARKERS: directory.path,
     OTTLA_HTTP_PORT: `${await reservePort()}`,
   }
   const isHealthy = async () => (await run(`${REPOSITORY}deploy/health`, [], { env })).exitCode === 0
-  assert.equal(await isHealthy(), false)
   assert.match(String((await run('kafka-storage.sh', ['random-uuid'], { env })).output), /^\w[\w-]{21}\n$/)
+  assert.equal(await isHealthy(), false)
+  assert.match((await run('kafka-topics', ['--help'], { env })).errors, /--if-not-exists/)
   assert.equal(await isHealthy(), true)
   await run(`${REPOSITORY}deploy/run`, ['--version'], { env })
   assert.equal(await isHealthy(), false)

@@ -28,6 +28,8 @@ const OPTIONS = {
   'command-property': 'list',
   'consumer-property': 'list',
   formatter: 'value',
+  'key-deserializer': 'value',
+  'value-deserializer': 'value',
   'formatter-config': 'value',
   'formatter-property': 'list',
   property: 'list',
@@ -59,6 +61,8 @@ export const consoleConsumer = defineScript(OPTIONS, async (context, options) =>
   options.oneOf(['from-beginning', 'offset'], 'offset')
   parseChoice('--formatter', options.get('formatter') ?? FORMATTERS[0]!, FORMATTERS)
   const formatter = { path: options.get('formatter-config'), pairs: options.all('formatter-property', 'property') }
+  for (const part of ['key', 'value'] as const)
+    formatter.pairs.push(...options.all(`${part}-deserializer`).map((name) => `${part}.deserializer=${name}`))
   const format = messageFormatter(readProperties(context, formatter))
   const countMax = options.integer('max-messages', { min: -1 }) ?? -1
   const idleMsMax = options.integer('timeout-ms', { min: -1 }) ?? -1

@@ -46,7 +46,9 @@ export function addUsers(draft: Draft): void {
       for (const user of users) addScramUser(draft, mechanism, user)
     } else if (users.length > 0) {
       const accepted = users.map(([user, secret]) => ` ${jaasText(`user_${user}`)}=${jaasText(secret)}`)
-      draft.setDefault(key, `PlainLoginModule required${login}${accepted.join('')};`)
+      draft.setDefault(key, `PlainLoginModule required${login}${accepted.join('')};`, {
+        from: 'KAFKA_CLIENT_PASSWORDS',
+      })
     } else if (!values.has(key)) {
       draft.problems.push(
         `Listener ${listener} has no users, and there is no default password: set KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS`,
@@ -85,12 +87,14 @@ export function addCertificates(draft: Draft): void {
   const hasKey = draft.values.keys().some((key) => /ssl\.keystore\.(location|key)$/.test(key))
   const type = draft.variable('KAFKA_TLS_TYPE')?.toUpperCase() ?? 'JKS'
   if (type !== 'JKS' && type !== 'PEM') return void draft.problems.push('KAFKA_TLS_TYPE must be JKS or PEM')
-  // As in Kafka, the setting for all listeners has no effect with SASL.
+  // As in Kafka, the setting for all listeners has no effect with SASL, and the broker warns of that.
   const clientAuth = listeners.some(({ securityProtocol }) => securityProtocol === 'SSL') ? 'required' : undefined
-  draft.setDefault('ssl.client.auth', draft.variable('KAFKA_TLS_CLIENT_AUTH') ?? clientAuth)
+  draft.setDefault('ssl.client.auth', draft.variable('KAFKA_TLS_CLIENT_AUTH') ?? clientAuth, {
+    from: 'KAFKA_TLS_CLIENT_AUTH',
+  })
   for (const { name } of listeners) {
-    const own = draft.variable(`KAFKA_TLS_${name}_CLIENT_AUTH`)
-    draft.setDefault(`listener.name.${name.toLowerCase()}.ssl.client.auth`, own)
+    const from = `KAFKA_TLS_${name}_CLIENT_AUTH`
+    draft.setDefault(`listener.name.${name.toLowerCase()}.ssl.client.auth`, draft.variable(from), { from })
   }
   const password = draft.variable('KAFKA_CERTIFICATE_PASSWORD')
   for (const part of type === 'JKS' ? ['key', 'keystore', 'truststore'] : ['key'])
@@ -100,7 +104,8 @@ export function addCertificates(draft: Draft): void {
     mountedFile(draft, `certs/${name}`) ?? `${CONFIG_DIRECTORIES[1]}/certs/${name}`
   const trusted =
     draft.variable('KAFKA_TLS_TRUSTSTORE_FILE') ?? mountedFile(draft, `certs/kafka.truststore.${type.toLowerCase()}`)
-  if (!draft.values.has('ssl.truststore.certificates')) draft.setDefault('ssl.truststore.location', trusted)
+  if (!draft.values.has('ssl.truststore.certificates'))
+    draft.setDefault('ssl.truststore.location', trusted, { from: 'KAFKA_TLS_TRUSTSTORE_FILE' })
   if (hasKey) return
   if (type === 'JKS') return draft.setDefault('ssl.keystore.location', pathOf('kafka.keystore.jks'))
   draft.setDefault('ssl.keystore.key', draft.read(pathOf('kafka.keystore.key')))

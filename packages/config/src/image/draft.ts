@@ -54,9 +54,12 @@ export class Draft {
     })
   }
 
-  /** A derived value never replaces one that the user has set. */
-  setDefault(key: string, value: string | undefined): void {
-    if (value !== undefined && !this.values.has(key)) this.settings[key] = value
+  /** A derived value never replaces one that the user has set. If it comes from a variable, that is reported. */
+  setDefault(key: string, value: string | undefined, { from = '' } = {}): void {
+    if (value === undefined) return
+    const own = this.values.get(key)
+    if (own === undefined) this.settings[key] = value
+    else if (own !== value && from !== '' && this.variable(from)) this.warnings.push(`${from} is overridden by ${key}`)
   }
 
   /** Returns a variable that is not empty, or the contents of the file that NAME_FILE names, as for Docker's secrets. */

@@ -124,6 +124,8 @@ test('a security variable that is not understood prevents the start, and its val
     [{ KAFKA_CFG_LISTENERS: 'SSL://:1', KAFKA_TLS_SLL_CLIENT_AUTH: 'required' }, /KAFKA_TLS_SLL_CLIENT_AUTH/],
     [{ KAFKA_CFG_LISTENERS: 'SSL://:1', KAFKA_TLS_TYPE: 'DER' }, /must be JKS or PEM/],
     [{ ...SASL, KAFKA_LISTENERS: 'PLAINTEXT://:9092' }, /KAFKA_CFG_LISTENERS is overridden/],
+    [{ KAFKA_CFG_CLIENT_AUTH: 'required' }, /KAFKA_CFG_CLIENT_AUTH looks like/],
+    [{ KAFKA_TLS_CLIENT_AUTH: 'required' }, /has no effect without/],
     [SASL, /has no users/],
     [{ ...SASL, KAFKA_CLIENT_USERS: 'ann,bob', KAFKA_CLIENT_PASSWORDS: 'hunter2' }, /has 1 for 2/],
     [{ ...SASL, KAFKA_CLIENT_PASSWORDS_FILE: '/gone' }, /Cannot read \/gone/],
@@ -140,6 +142,7 @@ test('variables that only resemble security settings do not prevent the start', 
   const { problems, warnings } = derive({
     KAFKA_SSL_SERVICE_HOST: '10.0.0.1',
     KAFKA_SASL_USERS: '',
+    KAFKA_SSL_ENABLED: 'false',
     KAFKA_SECURITY_PROTOCOL: 'plaintext',
     KAFKA_ALLOW_PLAINTEXT_LISTENER: 'yes',
     KAFKA_CONTROLLER_PASSWORD: 'a',
@@ -148,5 +151,17 @@ test('variables that only resemble security settings do not prevent the start', 
     KAFKA_OPTS: '-Djava.security.auth.login.config=/gone',
     KAFKA_CLIENT_USERS: 'ann',
   })
-  assert.deepEqual([problems, warnings], [[], ['KAFKA_CLIENT_USERS has no effect, because no listener uses passwords']])
+  assert.deepEqual(problems, [])
+  assert.match(warnings.join('\n'), /^The JAAS file has no effect.*\nKAFKA_CLIENT_USERS has no effect.*$/)
+})
+
+test("stray variables of Bitnami's change neither the security nor the retention of another service", () => {
+  const stray = { KAFKA_CERTIFICATE_PASSWORD: 'a', KAFKA_CFG_LOG_RETENTION_HOURS: '1', KAFKA_USE_SSL: 'true' }
+  const ofFiles = { listeners: 'SSL://:1' }
+  const { settings, warnings } = derive(stray, { ofFiles })
+  assert.deepEqual([settings, warnings.length], [{}, 3])
+  assert.match(derive({ KAFKA_CFG_LISTENERS: 'PLAINTEXT://:1' }, { ofFiles }).problems.join(), /is overridden/)
+  const both = { KAFKA_CFG_LISTENERS: 'SSL://:1', KAFKA_TLS_CLIENT_AUTH: 'required', KAFKA_CFG_SSL_CLIENT_AUTH: 'none' }
+  assert.deepEqual(derive(both).warnings, ['KAFKA_TLS_CLIENT_AUTH is overridden by ssl.client.auth'])
+  assert.equal(derive({ ...both, ...stray }).settings['log.retention.hours'], '1')
 })

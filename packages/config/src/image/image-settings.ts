@@ -15,6 +15,9 @@ const BITNAMI_PREFIX = 'KAFKA_CFG_'
 const OF_BITNAMI_SERVICE = /^KAFKA_CFG_((ADVERTISED_)?LISTENERS|PROCESS_ROLES|ZOOKEEPER_CONNECT)$/
 const OF_SECURITY =
   /^KAFKA_(CFG_)?((ENABLE_)?(SSL|TLS|SASL|ACLS?|AUTH[A-Z]*)|SECURITY|JAAS|KERBEROS|OAUTH|SUPER|ALLOW_EVERYONE|CONSOLE|LISTENERS?|INTER_BROKER|PRINCIPAL|DELEGATION|CERTIFICATE|(KEY|TRUST)STORE|(CLIENT|BROKER)_(USER|PASS)[A-Z]*)(_|$)/i
+/** Later in a name, such a word may be meant for another program, unless the name has Bitnami's prefix. */
+const SECURITY_WORD = /_(SSL|M?TLS|SASL|SCRAM|JAAS|ACLS?|AUTH[A-Z]*|PASSWORDS?)(_|$)/i
+const ONLY_FOR_BITNAMI = 'has no effect without KAFKA_CFG_LISTENERS or KAFKA_CFG_PROCESS_ROLES'
 const LOGIN_MODULES: Readonly<Record<string, string>> = {
   PLAIN: 'PlainLoginModule',
   'SCRAM-SHA-256': 'ScramLoginModule',
@@ -24,10 +27,8 @@ const LOGIN_MODULES: Readonly<Record<string, string>> = {
 
 export function imageSettings(sources: ImageSources): ImageSettings {
   const draft = new Draft(sources)
-  const { others, misspelt } = addVariables(draft)
-  const isBitnami = Object.keys(sources.environment).some(
-    (name) => OF_BITNAMI_SERVICE.test(name) || OF_SECURED_LISTENERS.test(name),
-  )
+  const isBitnami = Object.entries(sources.environment).some(([name, text]) => text && OF_BITNAMI_SERVICE.test(name))
+  const { others, misspelt } = addVariables(draft, { isBitnami })
   if (isBitnami) addListenerDefaults(draft)
   addJaasFile(draft)
   if (isBitnami) {
@@ -37,19 +38,28 @@ export function imageSettings(sources: ImageSources): ImageSettings {
   const { settings, scramUsers, problems, warnings } = draft
   const ignored: string[] = []
   for (const name of others.filter((one) => !draft.used.has(one))) {
-    if (OF_SECURED_LISTENERS.test(name))
+    const hasWord = SECURITY_WORD.test(name)
+    if (isHarmless(draft, name)) ignored.push(name)
+    else if (OF_SECURED_LISTENERS.test(name) && !isBitnami) {
+      const reports = name.includes('CLIENT_AUTH') ? problems : warnings
+      reports.push(`${name} ${ONLY_FOR_BITNAMI}`)
+    } else if (OF_SECURED_LISTENERS.test(name))
       warnings.push(`${name} has no effect, because no listener uses ${/TLS|CERT/.test(name) ? 'TLS' : 'passwords'}`)
-    else if (OF_SECURITY.test(name) && !isHarmless(draft, name))
+    else if (OF_SECURITY.test(name) || (hasWord && name.startsWith(BITNAMI_PREFIX)))
       problems.push(
         `The variable ${name} looks like a security setting, but matches none, so the broker could be unprotected. Correct or remove it, or rename it if it is for another program`,
       )
+    else if (hasWord) warnings.push(`${name} matches no setting, so it does not protect the broker`)
     else ignored.push(name)
   }
   return { settings, others: ignored, misspelt, scramUsers, problems, warnings }
 }
 
-/** KAFKA_X_Y takes precedence over KAFKA_CFG_X_Y, as it does in Bitnami's image for the settings that have both. */
-function addVariables(draft: Draft): Omit<EnvironmentSettings, 'settings'> {
+/** KAFKA_X_Y and the settings file take precedence over KAFKA_CFG_X_Y. */
+function addVariables(
+  draft: Draft,
+  { isBitnami }: { readonly isBitnami: boolean },
+): Omit<EnvironmentSettings, 'settings'> {
   const { environment, foreignSettings } = draft.sources
   const entries = Object.entries(environment)
   const usual = Object.fromEntries(entries.filter(([name]) => !name.startsWith(BITNAMI_PREFIX)))
@@ -63,12 +73,18 @@ function addVariables(draft: Draft): Omit<EnvironmentSettings, 'settings'> {
     const found = settingsFromEnvironment({ [plain]: text }, foreignSettings)
     // An empty variable is usually an unset one that Compose has interpolated. Only this setting is emptied on purpose.
     if (text === '' && !name.endsWith('_IDENTIFICATION_ALGORITHM')) continue
-    Object.assign(draft.settings, found.settings)
     if (found.others.length > 0) others.push(name)
     for (const meant of found.misspelt.values()) misspelt.set(name, meant.replace('KAFKA_', BITNAMI_PREFIX))
-    if ((usual[plain] ?? text) === text) continue
+    const [key] = Object.keys(found.settings)
+    if (key === undefined) continue
+    const other = own.settings[key] ?? draft.sources.ofFiles[key]
     const reports = OF_SECURITY.test(name) ? draft.problems : draft.warnings
-    reports.push(`${name} is overridden by another value in ${plain}: remove one of them`)
+    if ((other ?? text) !== text)
+      reports.push(`${name} is overridden by ${plain} or the settings file: remove one of them`)
+    // A stray variable, which the service's own image has ignored, must not delete records.
+    else if (!isBitnami && /retention|cleanup/.test(key))
+      draft.warnings.push(`${name} ${ONLY_FOR_BITNAMI}. Use ${plain}`)
+    else draft.settings[key] = text
   }
   Object.assign(draft.settings, own.settings)
   return { others, misspelt }
@@ -77,8 +93,10 @@ function addVariables(draft: Draft): Omit<EnvironmentSettings, 'settings'> {
 /** As in Kafka, the file applies to each mechanism that has no `sasl.jaas.config`. */
 function addJaasFile(draft: Draft): void {
   const lacking = draft.mechanisms.filter(({ key, mechanism }) => !draft.values.has(key) && mechanism in LOGIN_MODULES)
-  if (lacking.length === 0) return
   const named = jaasFileOf(draft.sources.environment['KAFKA_OPTS'])
+  if (named && draft.mechanisms.length === 0)
+    draft.warnings.push('The JAAS file has no effect, because no listener uses SASL')
+  if (lacking.length === 0) return
   // Bitnami's image copies its mounted files to /opt, so KAFKA_OPTS may name the copy.
   const path = named && draft.sources.exists(named) ? named : (mountedFile(draft, 'kafka_jaas.conf') ?? named)
   if (path === undefined) return
@@ -98,7 +116,10 @@ function isHarmless(draft: Draft, name: string): boolean {
   const isReferenced = draft.values.values().some((value) => value.includes(`:${name}}`))
   if (text === '' || isOfService(name) || isReferenced) return true
   // Controller listeners are never opened.
-  if (name === 'KAFKA_TLS_CONTROLLER_CLIENT_AUTH') return true
+  if (/^KAFKA_(TLS_)?CONTROLLER_/.test(name)) return true
+  if (/_ENABLED?(_|$)/.test(name) && ['FALSE', 'NO', '0'].includes(text)) return true
+  // Only clients have this setting, and may share a file of variables with the broker.
+  if (name === 'KAFKA_SSL_CA_LOCATION') return true
   // Compose files often have these two settings of clients, which Kafka's brokers ignore too.
   if (/^KAFKA_(CFG_)?SASL_MECHANISMS?$/.test(name)) return draft.mechanisms.some(({ mechanism }) => mechanism === text)
   const isInForce = draft.listeners.some(({ securityProtocol }) => securityProtocol === text)
