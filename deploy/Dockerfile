@@ -11,11 +11,11 @@ RUN if command -v apt-get; then \
   apt-get update && apt-get install --yes --no-install-recommends libgssapi-krb5-2 netcat-openbsd tini && rm -r /var/lib/apt/lists/*; fi \
   && tini --version
 COPY --from=build /package /package
-COPY --chmod=755 deploy/run deploy/health deploy/kafka-script deploy/make-paths /etc/kafka/docker/
+COPY --chmod=755 deploy/run deploy/health /etc/kafka/docker/
 # The command is run once, so that its compile cache is part of the image.
 # The two libraries get the credentials for Azure's and Google's object stores.
 RUN npm install --global --cache /package/cache /package/*.tgz @azure/identity@4.14.1 google-auth-library@11.4.1 \
-  && rm -rf /package /tmp/node-compile-cache && ottla start --warm && /etc/kafka/docker/make-paths
+  && rm -rf /package /tmp/node-compile-cache && ottla start --warm && sh "$(npm root --global)/ottla/deploy/make-paths"
 # This is the user "node". Kubernetes can verify runAsNonRoot only for a number.
 USER 1000:1000
 VOLUME ["/var/lib/kafka/data"]
