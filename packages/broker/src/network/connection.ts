@@ -183,7 +183,7 @@ export class ClientConnection {
       frameBytesMax: options.frameBytesMax,
       share: options.frames,
       pool: options.pool,
-      mayStart: (apiKey) => this.#mayStart(apiKey),
+      mayStart: (apiKey, isComplete) => this.#mayStart(apiKey, isComplete),
       frame: (buffer, start, end) => this.#handle(buffer, start, end),
       stalled: (stalled) => this.#setPaused(stalled),
       ...(options.waits && { waits: options.waits }),
@@ -329,12 +329,13 @@ export class ClientConnection {
     this.#assembler.push(bytes)
   }
 
-  #mayStart(apiKey: number): boolean {
+  #mayStart(apiKey: number, isComplete: boolean): boolean {
     if (this.#pendingResponses > 0 && apiKey !== this.#pipelinedKey) return false
     const movesRecords = apiKey === Produce.key || apiKey === Fetch.key || apiKey === SHARE_FETCH_KEY
     if (this.#hasPriority) this.#workClass = 'replication'
     else this.#workClass = movesRecords ? 'requests' : 'sessions'
-    return this.#takesTime()
+    // A partial frame waits at its next read instead, which saves copying the bytes that have arrived.
+    return !isComplete || this.#takesTime()
   }
 
   /** Returns whether the connection may work now. Otherwise it is queued, and continues by itself. */

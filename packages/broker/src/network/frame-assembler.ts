@@ -31,7 +31,7 @@ export interface FrameAssemblerOptions {
    * Whether the connection can start a request of this API now. If not, the assembler stalls until `ready` is called. The frame reserves no
    * memory meanwhile, because the stall may last for a whole long poll.
    */
-  readonly mayStart: (apiKey: number) => boolean
+  readonly mayStart: (apiKey: number, isComplete: boolean) => boolean
   /** Delivers one frame, at [start, end) of the buffer. Returns whether the next frame may follow immediately. */
   readonly frame: (buffer: Buffer, start: number, end: number) => boolean
   /** Called when the socket must pause (true) or may resume (false). */
@@ -223,7 +223,7 @@ export class FrameAssembler {
     const size = bytes.readInt32BE(at)
     if (!this.#accepts(size, bytes, bodyAt)) return bytes.length
     if (bodyAt + size > bytes.length) return this.#assemble(bytes, at)
-    if (!this.#mayStart(size < KEY_BYTES ? NO_KEY : apiKeyAt(bytes, bodyAt))) return at
+    if (!this.#mayStart(size < KEY_BYTES ? NO_KEY : apiKeyAt(bytes, bodyAt), true)) return at
     this.#emitFrame(bytes, bodyAt, bodyAt + size)
     return bodyAt + size
   }
@@ -241,12 +241,14 @@ export class FrameAssembler {
     // The API key will arrive with the next read. This happens because TLS clients may send the size field separately.
     if (at === bytes.length) return at
     const apiKey = size < KEY_BYTES ? NO_KEY : (this.#prefix[SIZE_BYTES]! << 8) | bytes[at]!
-    if (!this.#mayStart(apiKey) || !this.#admit(size, this.#options.isUrgent?.(apiKey) === true)) return at
+    const arrivedBytes = this.#prefixFilled - SIZE_BYTES + bytes.length - at
+    if (!this.#mayStart(apiKey, arrivedBytes >= size)) return at
+    if (!this.#admit(size, this.#options.isUrgent?.(apiKey) === true)) return at
     return this.#fillBody(bytes, at)
   }
 
-  #mayStart(apiKey: number): boolean {
-    if (this.#options.mayStart(apiKey)) return true
+  #mayStart(apiKey: number, isComplete: boolean): boolean {
+    if (this.#options.mayStart(apiKey, isComplete)) return true
     this.#stall()
     return false
   }
