@@ -55,16 +55,24 @@ test('a request is answered before bulk work continues, and waits less than a mi
   }
 })
 
-test('when all classes are saturated, each gets an equal share, however many jobs the others have', async () => {
+test('when classes are saturated, each gets an equal share, however many jobs the others have', async () => {
   const time = new FakeTime()
-  const used = WORK_CLASSES.map((name, index) => Array.from({ length: 2 + index }, () => saturate(time, name)))
+  const stats = time.scheduler.stats.filter(({ name }) => name !== 'writes')
+  const used = stats.map(({ name }, index) => Array.from({ length: 2 + index }, () => saturate(time, name)))
   for (let count = 0; count < 100; count++) await turn(time)
   assert.ok(time.monotonicMs() <= 110 * BUDGET_MS)
   for (const [index, jobs] of used.entries()) {
     const totalMs = jobs.reduce((sum, { ms }) => sum + ms, 0)
     assert.ok(totalMs > time.monotonicMs() / 8 && jobs.every(({ ms }) => ms > totalMs / jobs.length / 2))
-    assert.equal(time.scheduler.stats[index]!.busyMs, totalMs)
+    assert.equal(stats[index]!.busyMs, totalMs)
   }
+})
+
+test('writes get about half of a saturated loop, so that they keep up with the appends', async () => {
+  const time = new FakeTime()
+  const writes = WORK_CLASSES.map((name) => saturate(time, name))[WORK_CLASSES.indexOf('writes')]!
+  for (let count = 0; count < 10; count++) await turn(time)
+  assert.ok(writes.ms >= time.monotonicMs() / 2 && time.monotonicMs() <= 20 * BUDGET_MS)
 })
 
 test('a job and a long queue of its class each get half of the time, even after a pause in a step', async () => {
@@ -174,12 +182,15 @@ test('model: under random bursts, each class keeps its order and advances in eve
       for (const one of classes.filter(() => count < 30 && random.below(4) === 0))
         for (let left = random.below(80); left > 0; left--) arrive(one)
       const due = classes.map(({ arrived, done }) => Math.min(arrived, done.length + 1))
+      const writes = scheduler.stats[WORK_CLASSES.indexOf('writes')]!
+      const writtenMs = writes.busyMs
       await turn(time)
+      const writesMs = Math.min(writes.busyMs - writtenMs, BUDGET_MS)
       assert.ok(
         classes.every(({ done }, index) => done.length >= due[index]!),
         'a class has starved',
       )
-      assert.ok(time.monotonicMs() - startMs <= 2 * BUDGET_MS + 8 * COST_MS_MAX, 'a turn was too long')
+      assert.ok(time.monotonicMs() - startMs - writesMs <= 2 * BUDGET_MS + 8 * COST_MS_MAX, 'a turn was too long')
     }
     for (const [index, { arrived, done, waitedMs }] of classes.entries()) {
       assert.deepEqual(done, [...Array(arrived).keys()])

@@ -3,6 +3,7 @@
  *
  * A turn of the loop has two phases, and each may use `BUDGET_MS`. While the loop reads its input, work runs at once, unless its class
  * has a queue or the budget is spent. At the end of the turn, the queues run in the order of their classes, and share the budget equally.
+ * Only a backlog of writes may exceed it.
  *
  * Invariant: every class with a queue runs at least one step in every turn, and starts no further step after its share.
  * The callers bound the queues: a connection, a log, a segment or a job has one entry at a time.
@@ -203,13 +204,13 @@ export class Scheduler {
     }
     if (sharing === 0) return this.#endTurn(nowMs)
     const queue = this.#queues[this.#running]!
+    this.#charge(queue, nowMs)
+    if (queue.name === 'writes') return this.#runWrites(queue, nowMs)
     // A long step of an earlier class must not reduce this one to a single step in each turn.
     const equalMs = Math.max((this.#turnEndMs! - nowMs) / sharing, BUDGET_MS / WORK_CLASSES.length)
     const bulkMs = Math.max(BULK_MS_MIN, (nowMs - this.#turnStartMs) * BULK_SHARE)
     this.#shareEndMs = nowMs + (isBulk(queue) ? Math.min(equalMs, bulkMs) : equalMs)
-    this.#charge(queue, nowMs)
-    if (queue.name === 'writes') this.#runWrites(queue, nowMs)
-    else this.#runStep(queue, nowMs)
+    this.#runStep(queue, nowMs)
   }
 
   #runStep(queue: Queue, nowMs: number): void {
@@ -221,12 +222,15 @@ export class Scheduler {
     }
   }
 
-  /** No promise callback runs between two writes, because the journal would then commit the first one alone. */
+  /**
+   * Writes complete the requests that have started, so they may take a whole budget. With an equal share, appends to thousands of logs
+   * outpace them. No promise callback runs between two writes, because the journal would then commit the first one alone.
+   */
   #runWrites(queue: Queue, startMs: number): void {
     let nowMs = startMs
-    this.#stepEndMs = this.#shareEndMs
+    this.#stepEndMs = startMs + BUDGET_MS
     try {
-      for (let left = queue.waiting; left > 0 && nowMs < this.#shareEndMs; left--) {
+      for (let left = queue.waiting; left > 0 && nowMs < this.#stepEndMs; left--) {
         queue.take(nowMs)()
         nowMs = this.#options.clock.monotonicMs()
         queue.endStep(nowMs)
