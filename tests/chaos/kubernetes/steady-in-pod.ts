@@ -4,6 +4,7 @@
  */
 import { createRequire } from 'node:module'
 import { setTimeout } from 'node:timers/promises'
+// tidy-ignore layers: These are the types of the package that is installed in the image. Its entry point has types only after a build.
 import type * as Ottla from '../../../packages/ottla/src/index.ts'
 import type { SteadyReport } from '../hosts/steady-commands.ts'
 
