@@ -5,3 +5,4 @@ export { CALL_MS_MAX, CALLS_MAX, RESTART_BACKOFF_MS } from '../gssapi/node-gssap
 export { CORE_PROBES } from '../probes/core-probes.ts'
 export { REMOTE_PROBES } from '../probes/remote-probes.ts'
 export { SHARE_PROBES } from '../probes/share-probes.ts'
+export { syncfsObjection } from '../process/syncfs-rules.ts'

@@ -32,7 +32,12 @@ interface Queue {
   /** The records that are in no batch yet, and the time at which the first became due. */
   dueCount: number
   dueMs: number
-  batch: { readonly records: Buffer; readonly count: number; readonly dueMs: number; readonly attempts: string[] } | null
+  batch: {
+    readonly records: Buffer
+    readonly count: number
+    readonly dueMs: number
+    readonly attempts: string[]
+  } | null
   /** Whether the batch is in flight or in its backoff. */
   isBusy: boolean
 }
