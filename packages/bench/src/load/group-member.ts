@@ -267,14 +267,14 @@ export class ConsumerMember implements Membership {
    */
   async #beat(): Promise<number> {
     const { connection, group: groupId, name: memberId, topic } = this.#options
-    const joins = this.#epoch === 0
+    // Only a full request gets the assignment again after a lost response, and the connection may retry without this member's knowledge.
     const response = await connection.request(ConsumerGroupHeartbeat, {
       groupId,
       memberId,
       memberEpoch: this.#epoch,
-      rebalanceTimeoutMs: joins ? REBALANCE_MS : -1,
-      subscribedTopicNames: joins ? [topic] : null,
-      topicPartitions: joins ? [] : this.#owned,
+      rebalanceTimeoutMs: REBALANCE_MS,
+      subscribedTopicNames: [topic],
+      topicPartitions: this.#epoch === 0 ? [] : this.#owned,
     })
     const error = errorName(response.errorCode)
     if (error !== 'NONE') {
@@ -285,7 +285,8 @@ export class ConsumerMember implements Membership {
     }
     this.#epoch = response.memberEpoch
     if (response.assignment === null) return response.heartbeatIntervalMs
+    const before = this.partitions.join()
     this.#owned = response.assignment.topicPartitions.map(({ topicId, partitions }) => ({ topicId, partitions }))
-    return 0
+    return this.partitions.join() === before ? response.heartbeatIntervalMs : 0
   }
 }
