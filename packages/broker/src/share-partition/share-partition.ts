@@ -72,8 +72,8 @@ export class SharePartition implements PartitionListener {
   #stateEpoch = -1
   #leaderEpoch: number
   #error: ErrorName | null = null
-  /** The write in flight, or the last write. */
-  lastWrite: Promise<unknown> = Promise.resolve()
+  /** The write in flight, or the last write. At first it is that of the previous instance, which may outlast this one. */
+  lastWrite: Promise<unknown>
   #isWriting = false
   #isWriteScheduled = false
   #isLeaving = false
@@ -98,6 +98,7 @@ export class SharePartition implements PartitionListener {
     this.id = options.id
     this.partition = options.partition
     this.#options = options
+    this.lastWrite = options.after
     this.#leaderEpoch = options.partition.leaderEpoch
     this.#delayMs = options.delayMs()
     this.#fetchQueue = new FetchQueue({ hasRecords: () => this.#hasRecords })

@@ -6,7 +6,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
 import { eachWalk } from '@ottla/base/testing/walk.ts'
+import { LEADER } from '../testing/partition-fixture.ts'
 import { ACCEPT, RELEASE, ShareFixture } from '../testing/share-fixture.ts'
+import type { SharePartitionId } from './share-persister.ts'
 
 const DELIVERIES_MAX = 5
 
@@ -78,5 +80,46 @@ test('each group gets each record until it is accepted, from one member at a tim
       },
       () => fixture.time.run(10),
     )
+  })
+})
+
+test('a share partition never loads a state that one of its predecessors is still writing', async () => {
+  await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 100 : 10 }, async (walk) => {
+    const fixture = await ShareFixture.open()
+    const { time, states, shares, source } = fixture
+    const groupIds = ['g', 'h']
+    const writing = new Set<SharePartitionId>()
+    const staleReads: string[] = []
+    const [read, write] = [states.read.bind(states), states.write.bind(states)]
+    states.read = (id, epoch) => {
+      if (writing.values().some(({ groupId }) => groupId === id.groupId)) staleReads.push(id.groupId)
+      return read(id, epoch)
+    }
+    states.write = async (id, changes) => {
+      writing.add(id)
+      await time.sleep(walk.random.below(300))
+      await write(id, changes).finally(() => writing.delete(id))
+    }
+    const open = (groupId: string) => shares.partitions.open(groupId, source.partition)
+    let leaderEpoch = 0
+    await walk.take(
+      30,
+      {
+        'a group fetches': [3, () => open(walk.pick(groupIds))],
+        'the last member of a group leaves': () => shares.partitions.leave(walk.pick(groupIds)),
+        'the leadership moves away and back': () => {
+          leaderEpoch += 2
+          return fixture.publish({ ...LEADER, leaderEpoch, partitionEpoch: leaderEpoch })
+        },
+      },
+      async () => {
+        await time.run(10)
+        assert.deepEqual(staleReads, [])
+      },
+    )
+    for (const opened of groupIds.map(open)) {
+      await time.until(opened.loaded)
+      assert.equal(opened.error, null)
+    }
   })
 })
