@@ -123,11 +123,14 @@ test('each step runs once, after the one before is back, and only while every pa
 
     function assertMayStop(stopping: readonly number[]): void {
       assert.ok(!cluster.states.values().some((state) => state === 'dead'), 'A failover is about to begin')
-      if (stopping.includes(cluster.controllerId)) assert.deepEqual(stopping, left(), 'The controller goes last')
+      if (stopping.includes(cluster.controllerId) && stopping.every(isInSync))
+        assert.deepEqual(stopping, left(), 'The controller goes last')
       assert.deepEqual(
-        left().filter((id) => !isInSync(id) && !stopping.includes(id)),
+        STEPS.filter(({ brokers }) =>
+          brokers.every((id) => left().includes(id) && !isInSync(id) && !stopping.includes(id)),
+        ),
         [],
-        'A broker that is down goes first',
+        'A host that is down goes first',
       )
       for (const replicas of PARTITIONS.filter((ids) => ids.some((id) => stopping.includes(id) && isInSync(id))))
         assert.ok(replicas.filter((id) => isInSync(id) && !stopping.includes(id)).length >= 2, `Too few of ${replicas}`)
@@ -172,6 +175,15 @@ test('each step runs once, after the one before is back, and only while every pa
     }
     // In every second run, a broker is down from the start.
     if (walk.seed % 2 === 0) void cluster.stop(3, 1)
+    // In every fourth, a host has lost one of its two brokers. The other cannot be spared until broker 2 has caught up,
+    // and may be the controller.
+    if (walk.seed % 4 === 1) {
+      const down = walk.pick([4, 5])
+      cluster.controllerId = walk.seed % 8 === 1 ? 9 - down : walk.pick([1, 3])
+      void cluster.stop(down, 1)
+      void cluster.stop(2, 1).then(() => cluster.start(2, 5_000))
+      await time.run(10)
+    }
     let restart = new RollingRestart(STEPS, options)
     while (restart.pending.length > 0) {
       await time.until(restart.run()).catch((error) => assert.match(error.message, /^The command failed/, error))

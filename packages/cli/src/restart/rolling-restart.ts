@@ -72,7 +72,9 @@ export class RollingRestart {
   /** Chooses the first step that may run now. Brokers that are down go first, because others may have to wait for them. */
   #next(replication: Replication): Verdict<{ step: Step; running: readonly number[] }> {
     const { alive, unresponsive, controllerId } = replication
-    const others = this.#pending.filter(({ brokers }) => !brokers.includes(controllerId))
+    // The controller's step is not held back if another of its brokers is down, because the other steps may wait for that one.
+    const isDown = (id: number): boolean => id !== controllerId && !alive.has(id)
+    const others = this.#pending.filter(({ brokers }) => !brokers.includes(controllerId) || brokers.some(isDown))
     const judged = (others.length > 0 ? others : this.#pending).map((step) => {
       const running = step.brokers.filter((id) => alive.has(id))
       return { step, running, obstacle: running.length === 0 ? null : this.#obstacleTo(step.brokers, replication) }
