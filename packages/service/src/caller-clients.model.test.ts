@@ -1,6 +1,6 @@
 /**
  * Callers with right and wrong passwords, at two addresses, compete for three clients. Their requests overlap, and their users are removed
- * and added again. The broker is scripted, on an in-memory network.
+ * and added again. The broker is scripted, on an in-memory network, and has outages.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,7 +10,7 @@ import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
 import { eachWalk } from '@ottla/base/testing/walk.ts'
 import { systemTimers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
-import { AuthenticationError } from '@ottla/client/errors'
+import { AuthenticationError, BrokersUnreachableError } from '@ottla/client/errors'
 import { FakeBroker, metadataResponse } from '@ottla/client/testing/fake-broker.ts'
 import { errorCode } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
@@ -51,8 +51,9 @@ test('a client serves one caller, stays open while it is needed, and is not used
   const broker = await FakeBroker.start(network.join('broker'), 9092)
   /** The removed users, each with the time from which its clients must not be used. */
   const removed = new Map<string, number>()
+  let isDown = false
   broker.on(Metadata, () => metadataResponse({ names: [], partitions: 0 }))
-  broker.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['PLAIN'] }))
+  broker.on(SaslHandshake, () => (isDown ? 'hang-up' : { errorCode: 0, mechanisms: ['PLAIN'] }))
   broker.on(SaslAuthenticate, ({ authBytes }) => {
     const [, user, password] = Buffer.from(authBytes).toString().split('\0')
     const error = password === 'right' && !removed.has(user!) ? 'NONE' : 'SASL_AUTHENTICATION_FAILED'
@@ -60,6 +61,7 @@ test('a client serves one caller, stays open while it is needed, and is not used
   })
   await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 50 : 5 }, async (walk) => {
     removed.clear()
+    isDown = false
     const cluster = { bootstrap: 'broker:9092', mechanisms: ['PLAIN'], tls: null, shortcuts: [] } as const
     const clients = new CallerClients({ name: 'console', cluster, callersMax: CALLERS_MAX }, time, time)
     const lent = new Map<Client, Lent>()
@@ -112,6 +114,17 @@ test('a client serves one caller, stays open while it is needed, and is not used
           if (removed.delete(name)) return
           removed.set(name, time.monotonicMs() + MINUTE_MS)
           for (const one of lent.values()) one.mayBeClosed ||= one.user.login.user === name
+        },
+        'the broker is down for a minute, and callers try before and after it is back': async () => {
+          isDown = true
+          await time.run(MINUTE_MS)
+          for (const one of [...walk.some(open()), ...walk.some(open())]) {
+            const gone = new AbortController()
+            await assert.rejects(time.until(clients.of(one.user, gone.signal)), BrokersUnreachableError)
+            gone.abort()
+          }
+          isDown = false
+          for (const { user } of open()) await request(user)
         },
         'time passes': [2, () => time.run(walk.pick([0.5, 1, 1, 10]) * MINUTE_MS)],
       },

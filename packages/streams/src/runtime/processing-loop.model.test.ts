@@ -16,6 +16,8 @@ interface Input {
   end: number
   committed: number
   handlerMs: number
+  /** The local state, which outlives a task. */
+  readonly copy: { completeAtMs: number }
 }
 
 type Range = { readonly input: Input; readonly from: number; readonly until: number }
@@ -24,7 +26,7 @@ class Task {
   isRunning = true
   offset: number
   readonly pendingBytes = 0
-  readonly stores = new Map()
+  readonly stores = new Map<string, Pick<Input, 'copy'>>()
   readonly #input: Input
   readonly #handle: () => void
   #taken: number
@@ -33,6 +35,7 @@ class Task {
   constructor(input: Input, handle: () => void) {
     this.#input = input
     this.#handle = handle
+    this.stores.set('store', input)
     this.offset = this.#taken = input.committed
   }
 
@@ -61,13 +64,15 @@ class Task {
 
 class Instance {
   readonly time = new FakeTime({ isAlone: true })
-  readonly inputs: Input[] = [0, 1].map(() => ({ end: 0, committed: 0, handlerMs: 0 }))
+  readonly inputs: Input[] = [0, 1].map(() => ({ end: 0, committed: 0, handlerMs: 0, copy: { completeAtMs: 0 } }))
   readonly stopping = new AbortController()
   readonly loop: ProcessingLoop
   /** Null during a rebalance. */
   epoch: number | null = 1
   leaseEndMs = Infinity
   nextCommit: 'succeeds' | 'is aborted' | 'loses its response' = 'succeeds'
+  /** When the last successful commit began. No other instance had taken over the tasks by then. */
+  ownedAtMs = 0
   running: Task[] = []
   readonly cacheBytes = 0
   readonly host = { state: { purge: () => {}, flush: async () => {} } }
@@ -104,6 +109,7 @@ class Instance {
   async commit({ tasks }: { tasks: Range[] }, { epoch }: { epoch: number }): Promise<void> {
     assert.equal(this.#transaction, 'none')
     this.#transaction = 'open'
+    const beganMs = this.time.wallMs()
     await this.time.sleep(130)
     const outcome = this.nextCommit
     assert.equal(epoch, this.epoch, 'A transaction spans a rebalance')
@@ -114,6 +120,7 @@ class Instance {
     this.nextCommit = 'succeeds'
     this.#transaction = outcome === 'succeeds' ? 'none' : 'failed'
     if (outcome !== 'succeeds') throw new ProtocolError('INVALID_TXN_STATE')
+    this.ownedAtMs = beganMs
   }
 
   async recover(): Promise<void> {
@@ -183,7 +190,15 @@ test('each record is committed once, by the member that owns it, and a rebalance
           },
         ],
       },
-      () => until(time.sleep(walk.random.below(150))),
+      async () => {
+        await until(time.sleep(walk.random.below(150)))
+        for (const { copy } of inputs)
+          assert.equal(
+            copy.completeAtMs,
+            instance.ownedAtMs,
+            'Local state is complete as of the last successful commit',
+          )
+      },
     )
     Object.assign(instance, { leaseEndMs: Infinity, nextCommit: 'succeeds' })
     for (const input of inputs) input.handlerMs = 0
