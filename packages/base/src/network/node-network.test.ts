@@ -229,7 +229,8 @@ test('accepts a backlog of connections before the work at the end of the turn', 
   const atEndOfTurn = deferred<number>()
   const accept = (connection: Connection) => {
     connection.handlers = { onData: () => {}, onClose: () => {} }
-    if (accepted.push(connection) === 1) systemTimers.endOfTurn(() => atEndOfTurn.resolve(accepted.length))
+    if (accepted.push(connection) === 1)
+      systemTimers.scheduler.add('requests', () => atEndOfTurn.resolve(accepted.length))
   }
   const listening = await new NodeNetwork().listen({ host: '127.0.0.1', port: 0, accept })
   const clients = Array.from({ length: CLIENTS }, () => net.connect(listening.port, '127.0.0.1').on('error', () => {}))
