@@ -175,7 +175,8 @@ export function expiryTimer(group: ClassicGroupState, memberId: string, afterMs:
  * the client may have crashed or may never have received the id.
  */
 export function unusedIdTimer(group: ClassicGroupState, memberId: string, lifetimeMs: number): TimerStart {
-  const afterMs = Math.min(lifetimeMs, NEW_ID_AWAITED_MS)
+  if (lifetimeMs <= NEW_ID_AWAITED_MS) return expiryTimer(group, memberId, lifetimeMs)
+  const afterMs = NEW_ID_AWAITED_MS
   const expired = (later: ClassicContext): void => {
     later.step.start(expiryTimer(group, memberId, lifetimeMs - afterMs))
     group.members.stopAwaiting(memberId)
