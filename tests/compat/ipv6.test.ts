@@ -8,7 +8,7 @@ import type { Container } from '../chaos/kubernetes/objects.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { needs } from '../support/debian.ts'
 import { NetworkNamespace } from '../support/network-namespace.ts'
-import { OTTLA, REPOSITORY } from '../support/processes.ts'
+import { OTTLA, REPOSITORY, succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 import { waitUntil } from '../support/wait-until.ts'
 
@@ -36,15 +36,17 @@ async function advertisedAt(network: NetworkNamespace, address: string): Promise
 }
 
 /** The broker's container in the manifest that is generated from the chart, with its files below the directory. */
-function podIn(directory: TempDirectory): { container: Container; variables: string[] } {
+async function podIn(directory: TempDirectory): Promise<{ container: Container; variables: string[] }> {
   const text = readFileSync(`${REPOSITORY}deploy/kubernetes/one-broker.yaml`, 'utf8')
   const relocated = text.replaceAll(/\/mnt\/shared\/config|\/var\/lib\/kafka\/data/g, directory.path)
   const objects = parseAllDocuments(relocated.replaceAll('$(POD_NAME)', POD)).map((one) => one.toJS())
-  const find = (wanted: string) => objects.find((one) => one?.kind === wanted)
-  for (const [name, content] of Object.entries<string>(find('ConfigMap').data)) directory.write(name, [content])
+  const pod = objects.find((one) => one?.kind === 'StatefulSet').spec.template.spec
+  // The init container writes the settings. The kubelet reads "$$" in a command as "$".
+  const [shell, ...words] = pod.initContainers[0].command.map((word: string) => word.replaceAll('$$', '$'))
+  await succeed(shell, words, { env: { POD_NAME: POD } })
   mkdirSync(directory.of('bin'))
   symlinkSync(OTTLA, directory.of('bin', 'ottla'))
-  const container: Container = find('StatefulSet').spec.template.spec.containers[0]
+  const container: Container = pod.containers[0]
   const variables = container.env!.map(({ name, value = POD }) => `${name}=${value}`)
   return { container, variables: [`PATH=${directory.of('bin')}:${process.env['PATH']}`, ...variables] }
 }
@@ -60,7 +62,7 @@ for (const store of ['SQLite', 'etcd']) {
       `mount --bind ${directory.write('hosts', [`${POD_ADDRESS} ${POD_HOST} etcd.ottla.svc`])} /etc/hosts`,
     )
     await using stack = new AsyncDisposableStack()
-    const { container, variables } = podIn(directory)
+    const { container, variables } = await podIn(directory)
     if (store === 'etcd') {
       const clients = ['--listen-client-urls=http://0.0.0.0:2379', '--advertise-client-urls=http://etcd.ottla.svc:2379']
       const etcd = ['etcd', `--data-dir=${directory.of('etcd')}`, '--listen-peer-urls=http://0.0.0.0:2380', ...clients]
