@@ -16,7 +16,7 @@ export function mountedFile({ sources }: Draft, name: string): string | undefine
 }
 
 export function addListenerDefaults(draft: Draft): void {
-  if (/(^|,)\s*CONTROLLER:/.test(draft.values.get('listeners') ?? ''))
+  if (/(^|,)\s*CONTROLLER:/i.test(draft.values.get('listeners') ?? ''))
     draft.setDefault('controller.listener.names', 'CONTROLLER')
   // Other services connect to the address, so an empty host stands for the container's name, not for localhost.
   const advertised = draft.values.get('advertised.listeners') ?? draft.values.get('listeners')
@@ -36,6 +36,10 @@ export function addUsers(draft: Draft): void {
   const clients = clientUsers(draft)
   const name = draft.variable('KAFKA_INTER_BROKER_USER') ?? USER_DEFAULT
   const password = draft.variable('KAFKA_INTER_BROKER_PASSWORD')
+  if (password !== undefined && clients.some(([user, secret]) => user === name && secret !== password))
+    draft.warnings.push(
+      'KAFKA_CLIENT_PASSWORDS and KAFKA_INTER_BROKER_PASSWORD give one user different passwords, so one of them may be rejected. Set KAFKA_INTER_BROKER_USER to another name',
+    )
   const betweenBrokers = values.get('inter.broker.listener.name') ?? values.get('security.inter.broker.protocol')
   for (const { listener, mechanism, key } of mechanisms) {
     const isOwn = password !== undefined && listener === (betweenBrokers?.toUpperCase() ?? 'PLAINTEXT')
@@ -84,7 +88,6 @@ function jaasText(text: string): string {
 export function addCertificates(draft: Draft): void {
   const listeners = draft.listeners.filter(({ securityProtocol }) => securityProtocol.endsWith('SSL'))
   if (listeners.length === 0) return
-  const hasKey = draft.values.keys().some((key) => /ssl\.keystore\.(location|key)$/.test(key))
   const type = draft.variable('KAFKA_TLS_TYPE')?.toUpperCase() ?? 'JKS'
   if (type !== 'JKS' && type !== 'PEM') return void draft.problems.push('KAFKA_TLS_TYPE must be JKS or PEM')
   // As in Kafka, the setting for all listeners has no effect with SASL, and the broker warns of that.
@@ -106,7 +109,9 @@ export function addCertificates(draft: Draft): void {
     draft.variable('KAFKA_TLS_TRUSTSTORE_FILE') ?? mountedFile(draft, `certs/kafka.truststore.${type.toLowerCase()}`)
   if (!draft.values.has('ssl.truststore.certificates'))
     draft.setDefault('ssl.truststore.location', trusted, { from: 'KAFKA_TLS_TRUSTSTORE_FILE' })
-  if (hasKey) return
+  const hasKey = (prefix: string): boolean =>
+    ['location', 'key'].some((part) => draft.values.has(`${prefix}ssl.keystore.${part}`))
+  if (hasKey('') || listeners.every(({ name }) => hasKey(`listener.name.${name.toLowerCase()}.`))) return
   if (type === 'JKS') return draft.setDefault('ssl.keystore.location', pathOf('kafka.keystore.jks'))
   draft.setDefault('ssl.keystore.key', draft.read(pathOf('kafka.keystore.key')))
   draft.setDefault('ssl.keystore.certificate.chain', draft.read(pathOf('kafka.keystore.pem')))
