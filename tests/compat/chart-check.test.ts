@@ -28,6 +28,7 @@ async function check(
     minInSync: 2,
     mounts: `${mounts.path}/`,
     issued: [],
+    unmounted: [],
     ottla: 'ottla',
     ...change,
   }
@@ -57,6 +58,25 @@ test('a missing file is tolerated only if an injector may give it to the brokers
   assert.match(await check({}, { setting }), /would not start.*missing/s)
   assert.equal(await check({ mayHaveInjector: true }, { setting }), PASSED)
   assert.match(await check({ mayHaveInjector: true }, { setting: `${setting}\nnum.partitions=x` }), /num\.partitions/)
+})
+
+test('a file on a claim that only the brokers mount does not reject the upgrade', async () => {
+  const claim = `${CHART}/claim`
+  const change = { unmounted: [claim] }
+  const only = (protocol: string) =>
+    `listener.security.protocol.map=PLAINTEXT:${protocol}\ninter.broker.listener.name=PLAINTEXT`
+  const store = `metadata.store=etcds://${NO_CLUSTER}?ca=${claim}/ca.crt`
+  const provider =
+    'config.providers=d\nconfig.providers.d.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider'
+  for (const options of [
+    { setting: store },
+    { setting: `${only('SSL')}\nssl.keystore.location=${claim}/keystore.jks\nssl.keystore.password=a` },
+    { setting: `${provider}\nbroker.rack=\${d:${claim}:rack}` },
+    { variables: { OTTLA_SECRETS: claim, KAFKA_SSL_KEY_CREDENTIALS: 'password' } },
+  ])
+    assert.equal(await check(change, options), PASSED)
+  assert.match(await check({ unmounted: [`${CHART}/other`] }, { setting: store }), /would not start.*ca\.crt/s)
+  assert.match(await check(change, { setting: `${store}\nnum.partitions=x` }), /num\.partitions/)
 })
 
 test('the variables of the image are checked too', async () => {

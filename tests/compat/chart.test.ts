@@ -28,6 +28,7 @@ async function render(values: object, { files = EVERYTHING, chart = CHART } = {}
 const ofKind = (objects: Rendered[], wanted: string) => objects.filter(({ kind }) => kind === wanted)
 const named = (objects: Rendered[], suffix: string) => objects.find(({ metadata }) => metadata.name.endsWith(suffix))
 const setOf = (objects: Rendered[], component: string) => named(ofKind(objects, 'StatefulSet'), component)
+const checkPodOf = (objects: Rendered[]) => named(ofKind(objects, 'Job'), '-check').spec.template
 const podsOf = (objects: Rendered[]) => objects.flatMap(({ spec }) => spec?.template ?? [])
 
 /** Runs a pod's first init container, in a release with that many pods. It writes into the directory. */
@@ -271,3 +272,62 @@ test(
     assert.equal(named(await render({ checkJob: { enabled: false } }), '-check'), undefined)
   },
 )
+
+test('the check mounts no claim or disk, which a broker may hold exclusively', HELM, async () => {
+  const extraVolumes = [
+    { name: 'own-claim', persistentVolumeClaim: { claimName: 'once' } },
+    { name: 'own-disk', gcePersistentDisk: { pdName: 'once' } },
+    { name: 'own-map', configMap: { name: 'shared' } },
+  ]
+  const extraVolumeMounts = extraVolumes.map(({ name }) => ({ name, mountPath: `/${name}/` }))
+  const objects = await render({ extraVolumes, extraVolumeMounts })
+  const own = ({ spec }: Rendered) =>
+    [...spec.volumes, ...spec.containers[0].volumeMounts].filter(({ name }) => name.startsWith('own-'))
+  assert.deepEqual(own(setOf(objects, 'broker').spec.template), [...extraVolumes, ...extraVolumeMounts])
+  const pod = checkPodOf(objects)
+  assert.deepEqual(
+    own(pod).map(({ name }) => name),
+    ['own-map', 'own-map'],
+  )
+  assert.deepEqual(JSON.parse(pod.spec.containers[0].command.at(-1)).unmounted, ['/own-claim', '/own-disk'])
+})
+
+test('the check gets the brokers’ labels, except those that could keep it from completing', HELM, async () => {
+  const podLabels = { team: 'a', app: 'kafka', 'sidecar.istio.io/inject': 'true' }
+  const both = { team: 'a', app: 'kafka' }
+  const apart = (labelSelector: object) => ({
+    affinity: {
+      podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: 'own', labelSelector }] },
+    },
+  })
+  const { labels } = checkPodOf(await render({})).metadata
+  for (const [values, expected] of [
+    [{}, both],
+    [{ checkJob: null, applyJob: null, affinity: null }, both],
+    [{ applyJob: { podLabels: { app: '' } } }, { team: 'a', app: '' }],
+    [{ checkJob: { podLabels: { app: 'check' } } }, { app: 'check' }],
+    [apart({ matchLabels: { app: 'kafka' } }), { team: 'a' }],
+    [apart({ matchExpressions: [{ key: 'app', operator: 'In', values: ['kafka'] }] }), { team: 'a' }],
+    [apart({ matchExpressions: [{ key: 'team', operator: 'NotIn', values: ['a'] }] }), both],
+  ]) {
+    const objects = await render({ podLabels, ...values })
+    const { metadata, spec } = checkPodOf(objects)
+    assert.deepEqual(metadata.labels, { ...labels, ...expected })
+    assert.equal(spec.readinessGates.length, 1)
+    assert.partialDeepStrictEqual(setOf(objects, 'broker').spec.template.metadata.labels, podLabels)
+  }
+})
+
+test('the check has an annotation that a policy requires of the brokers', HELM, async (t) => {
+  const { metadata } = checkPodOf(await render({ podAnnotations: { owner: 'shop' } }))
+  t.todo('A rule for pods can block the check before a Helm upgrade')
+  assert.equal(metadata.annotations.owner, 'shop')
+})
+
+test('an upgrade removes the partition that Kubernetes has added to a StatefulSet of 0.6.0', HELM, async (t) => {
+  const installed = { type: 'RollingUpdate', rollingUpdate: { partition: 0 } }
+  // Helm's patch keeps a field that neither the old nor the new manifest has.
+  const upgraded = { ...installed, ...setOf(await render({}), 'broker').spec.updateStrategy }
+  t.todo('A pod that is deleted during a stopped rollout can get the bad settings')
+  assert.equal(upgraded.rollingUpdate?.partition, undefined)
+})

@@ -137,7 +137,7 @@ applyJob:
 # The Job that rejects an upgrade or a rollback with invalid settings, or one that would remove a broker with replicas.
 checkJob:
   enabled: true
-  # Empty means the value of applyJob.
+  # Empty means the value of applyJob. Its podLabels are then added to those of the brokers.
   podLabels: {}
   podAnnotations: {}
   affinity: {}

@@ -16,6 +16,8 @@ interface Upgrade extends Size {
   readonly isMinInSyncSet: boolean
   /** Whether the brokers' pods have labels or annotations of their own, for which an injector may add files and variables. */
   readonly mayHaveInjector: boolean
+  /** The paths of the brokers' claims and disks, which this pod does not mount. */
+  readonly unmounted: readonly string[]
   /** The directory below which the volumes are mounted, with a trailing slash. */
   readonly mounts: string
   /** The listeners whose certificates cert-manager may issue only during the upgrade. */
@@ -36,7 +38,7 @@ interface DrainPlan {
 const SLOT_ID_STEP = 1000
 const COMMAND_MS_MAX = 120_000
 const OUTPUT_BYTES_MAX = 64 * 1_048_576
-const MISSING_INPUT = /Cannot resolve \$\{|ENOENT/
+const MISSING_INPUT = /Cannot resolve \$\{|ENOENT|No such file/
 const REJECTED = `Nothing was changed. To proceed without this check, pass --no-hooks to Helm.
 If this was a rollback, Helm accepts no upgrade until a rollback has succeeded, such as one to the deployed revision.`
 
@@ -79,6 +81,11 @@ function writeSubstitutes(): void {
   }
 }
 
+function mayAffectOnlyThisPod(reason: string): boolean {
+  if (!MISSING_INPUT.test(reason)) return false
+  return upgrade.mayHaveInjector || upgrade.unmounted.some((path) => reason.includes(path))
+}
+
 function settingsProblem(): string | null {
   writeSubstitutes()
   // The images up to 0.6.0 lack --check. They reject a malformed user after they have validated the settings, and before they open anything.
@@ -86,9 +93,8 @@ function settingsProblem(): string | null {
   const { isDone, errors } = canCheck ? run([startScript, '--check']) : run([startScript], { OTTLA_ADD_SCRAM: '-' })
   const isValid = canCheck ? isDone : errors.includes('Cannot add a SCRAM user')
   if (isValid) return null
-  const reasons = errors.slice(errors.search(/^ottla: /m)).split('\n')
-  if (!upgrade.mayHaveInjector || !reasons.every((reason) => MISSING_INPUT.test(reason)))
-    return `The brokers would not start with these settings:\n${errors}`
+  const reasons = errors.slice(Math.max(0, errors.search(/^ottla: /m))).split('\n')
+  if (!reasons.every(mayAffectOnlyThisPod)) return `The brokers would not start with these settings:\n${errors}`
   console.error(`Cannot check the settings without a file or variable that only the brokers may have:\n${errors}`)
   return null
 }

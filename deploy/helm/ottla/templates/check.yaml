@@ -4,18 +4,34 @@
 {{- $name := include "ottla.name" . }}
 {{- $own := dict "affinity" (pick ($v.affinity | default dict) "nodeAffinity") "resources" (dict "requests" (dict "cpu" "100m" "memory" "256Mi") "limits" (dict "memory" "512Mi")) }}
 {{- /* A Secret or ConfigMap that does not exist yet must not keep the pod from starting. The check fails if a setting needs it. */}}
-{{- $volumes := include "ottla.brokerVolumes" . | fromYamlArray }}
-{{- range $volumes }}
+{{- $volumes := list }}
+{{- $omitted := list }}
+{{- range include "ottla.brokerVolumes" . | fromYamlArray }}
 {{- range append ((.projected).sources | default list) . }}{{ with or .secret .configMap }}{{ $_ := set . "optional" true }}{{ end }}{{ end }}
-{{- if .persistentVolumeClaim }}
-{{- /* The volume may attach to only one node. */}}
-{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "ottla.selector" (list $ "broker") | fromYaml)) }}
-{{- $_ := set $own.affinity "podAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term))) }}
+{{- /* A claim or a disk may admit only one pod or node, which is the broker's. */}}
+{{- if or .persistentVolumeClaim .awsElasticBlockStore .azureDisk .cinder .fc .gcePersistentDisk .iscsi .portworxVolume .rbd .vsphereVolume }}
+{{- $omitted = append $omitted .name }}
+{{- else }}
+{{- $volumes = append $volumes . }}
 {{- end }}
+{{- end }}
+{{- $mounts := list }}
+{{- $unmounted := list }}
+{{- range include "ottla.brokerMounts" . | fromYamlArray }}
+{{- if has .name $omitted }}{{ $unmounted = append $unmounted (clean .mountPath) }}{{ else }}{{ $mounts = append $mounts . }}{{ end }}
 {{- end }}
 {{- $env := include "ottla.brokerEnv" (list . (include "ottla.slots" . | fromJsonArray | first)) | fromYamlArray }}
 {{- range $env }}{{ with or (.valueFrom).secretKeyRef (.valueFrom).configMapKeyRef }}{{ $_ := set . "optional" true }}{{ end }}{{ end }}
 {{- range list $v.applyJob $v.checkJob }}{{ range $key, $value := . }}{{ if $value }}{{ $_ := set $own $key $value }}{{ end }}{{ end }}{{ end }}
+{{- /* An admission policy may require the brokers' labels. Istio's label would override the annotation that turns its sidecar off. */}}
+{{- $labels := omit ($v.podLabels | default dict) "sidecar.istio.io/inject" }}
+{{- /* With a label that the brokers' anti-affinity selects, the pod might fit on no node. */}}
+{{- range (($v.affinity).podAntiAffinity).requiredDuringSchedulingIgnoredDuringExecution }}
+{{- range $key, $value := (.labelSelector).matchLabels }}{{ $labels = omit $labels $key }}{{ end }}
+{{- range (.labelSelector).matchExpressions }}{{ if has .operator (list "In" "Exists") }}{{ $labels = omit $labels .key }}{{ end }}{{ end }}
+{{- end }}
+{{- range $key, $value := ($v.applyJob).podLabels }}{{ $_ := set $labels $key $value }}{{ end }}
+{{- $_ := set $own "podLabels" (($v.checkJob).podLabels | default $labels) }}
 {{- $listeners := $v.tls.enabled | ternary (include "ottla.certifiedListeners" . | splitList " ") list }}
 {{- $issued := list }}
 {{- range without $listeners "internal" }}{{ if not (include "ottla.existingSecret" (list $ .)) }}{{ $issued = append $issued . }}{{ end }}{{ end }}
@@ -24,6 +40,7 @@
 {{- $_ := set $upgrade "isMinInSyncSet" (hasKey ($v.settings | default dict) "min.insync.replicas") }}
 {{- range $env }}{{ if eq .name "KAFKA_MIN_INSYNC_REPLICAS" }}{{ $_ := set $upgrade "isMinInSyncSet" true }}{{ end }}{{ end }}
 {{- $_ := set $upgrade "mayHaveInjector" (or $v.podAnnotations $v.podLabels | empty | not) }}
+{{- $_ := set $upgrade "unmounted" $unmounted }}
 {{- $_ := set $upgrade "ottla" (printf "kubectl exec -n %s %s-broker-0 -- ottla" .Release.Namespace $name) }}
 {{- $podName := printf "value: %s-broker-0" $name }}
 {{- $hook := dict "helm.sh/hook" "pre-upgrade,pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
@@ -58,6 +75,10 @@ spec:
       {{- if eq (toYaml $account) (include "ottla.serviceAccount" .) }}
       serviceAccountName: {{ include "ottla.serviceAccount" . }}
       {{- end }}
+      {{- if $v.podLabels }}
+      # The pod never becomes ready, so a Service that selects the brokers' labels sends it no clients.
+      readinessGates: [{ conditionType: ottla/never-ready }]
+      {{- end }}
       restartPolicy: Never
       terminationGracePeriodSeconds: 1
       initContainers:
@@ -84,7 +105,7 @@ spec:
             {{- if $v.zones.enabled }}
             - { name: zone, mountPath: /mnt/zone }
             {{- end }}
-            {{- include "ottla.brokerMounts" . | nindent 12 }}
+            {{- toYaml $mounts | nindent 12 }}
       volumes:
         - name: data
           emptyDir: {}
