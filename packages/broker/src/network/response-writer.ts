@@ -15,7 +15,7 @@ import { DiskError } from '@ottla/base/disk'
 import type { Connection as Socket } from '@ottla/base/network'
 import type { WithProbes } from '@ottla/base/probes'
 import { type FileRange, type FileSpan, isFileRange, type MessagePart } from '@ottla/base/sending'
-import type { Clock, Scheduler } from '@ottla/base/time'
+import type { Clock, Scheduler, WorkClass } from '@ottla/base/time'
 import { CorruptLogError } from '@ottla/storage'
 import { type RangeSending, SLICE_BYTES_MIN } from './range-sending.ts'
 
@@ -126,12 +126,17 @@ export class ResponseWriter {
     this.close()
   }
 
+  /** Followers must keep up beside any number of producers and consumers, so their responses are no bulk work. */
+  get #workClass(): WorkClass {
+    return this.#isOfBroker() ? 'replication' : 'responses'
+  }
+
   readonly #send = (): void => {
     while (this.#canSend()) {
       const first = this.#queue[0] as MessagePart
       if (isFileRange(first)) this.#sendRange(first)
       else if (!this.#sendHead()) this.#sendBuffers()
-      if (!this.#scheduler.hasTime('responses')) break
+      if (!this.#scheduler.hasTime(this.#workClass)) break
     }
     this.#isScheduled = false
     this.#proceed()
@@ -146,9 +151,7 @@ export class ResponseWriter {
   #proceed(): void {
     if (this.#canSend() && !this.#isScheduled) {
       this.#isScheduled = true
-      // Followers must keep up beside any number of consumers, so they do not wait behind them.
-      if (this.#isOfBroker()) this.#scheduler.resume('responses', this.#send)
-      else this.#scheduler.add('responses', this.#send)
+      this.#scheduler.add(this.#workClass, this.#send)
     }
     if (this.#isEnding && this.#queue.length === 0 && !this.#isClosed) this.#socket.end()
     if (this.#inFlight === 0) for (const written of this.#finished.splice(0)) written()
