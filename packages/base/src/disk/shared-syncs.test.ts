@@ -167,3 +167,18 @@ test('a slow sync delays its group by two seconds, and no other request, and pau
   const { started, ended } = w.syncs.progressOf('/a')
   assert.equal(started, ended)
 })
+
+test('syncs that are each just in time delay a burst by two seconds in all', async () => {
+  for (const syncMs of [300, 1900]) {
+    const w = new Fixture()
+    await w.burst()
+    const startMs = w.time.monotonicMs()
+    for (let round = 0; round < 20; round++) {
+      w.disk.holdSyncs(ANCHOR)
+      w.time.after(syncMs, () => w.disk.releaseSyncs())
+      await w.burst()
+    }
+    const elapsedMs = w.time.monotonicMs() - startMs
+    assert.ok(elapsedMs > 2000 && elapsedMs < 3500, `${elapsedMs} ms`)
+  }
+})

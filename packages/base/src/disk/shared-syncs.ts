@@ -19,13 +19,18 @@ export interface SharedSyncLimits {
   readonly burstMin: number
   /** A smaller group gets fsyncs, because the sync costs several flushes. */
   readonly groupMin: number
-  /** The sync also writes the pages of other programs. If it takes longer than this, the group gets its fsyncs. */
+  /**
+   * A sync also writes the pages of other programs. The syncs of a burst may together take this much longer than the fsyncs that they
+   * replace. After that, the group gets its fsyncs.
+   */
   readonly waitMsMax: number
 }
 
 const DEFAULT_LIMITS: SharedSyncLimits = { pendingMin: 16, burstMin: 128, groupMin: 8, waitMsMax: 2000 }
 /** A burst ends this long after its last request or group. */
 const BURST_GAP_MS_MAX = 1000
+/** The time that a shared sync saves for each path, on a rented disk. */
+const FSYNC_MS = 1
 /** Nothing is shared for this multiple of `waitMsMax` after a group has waited in vain. */
 const PAUSE_FACTORS = { overdue: 30, declined: 0.5 }
 
@@ -53,6 +58,8 @@ export class SharedSyncs {
   readonly #pending = new Set<string>()
   #burstCount = 0
   #burstEndMs = Number.NEGATIVE_INFINITY
+  /** By how much the syncs of this burst have been slower than fsyncs. */
+  #lostMs = 0
   #pauseEndMs = Number.NEGATIVE_INFINITY
   #nextGroup = new Map<string, Deferred<SyncVerdict>>()
   #isRunning = false
@@ -87,7 +94,10 @@ export class SharedSyncs {
 
   /** Returns whether a burst is in progress that is large enough to share. */
   #countRequest(): boolean {
-    if (this.#options.clock.monotonicMs() > this.#burstEndMs) this.#burstCount = 0
+    if (this.#options.clock.monotonicMs() > this.#burstEndMs && !this.#isRunning) {
+      this.#burstCount = 0
+      this.#lostMs = 0
+    }
     if (this.#pending.size >= this.#limits.pendingMin) {
       this.#burstCount++
       this.#prolongBurst()
@@ -135,8 +145,11 @@ export class SharedSyncs {
     return verdicts
   }
 
-  #syncInTime(fileCount: number): Promise<boolean> {
-    const { fileSystem, timers } = this.#options
+  async #syncInTime(fileCount: number): Promise<boolean> {
+    const { fileSystem, timers, clock } = this.#options
+    const { waitMsMax } = this.#limits
+    const startMs = clock.monotonicMs()
+    const savedMs = fileCount * FSYNC_MS
     const syncing = fileSystem.sync(fileCount)
     const onTimeout = (): boolean => {
       this.#isOverdue = true
@@ -145,6 +158,9 @@ export class SharedSyncs {
       })
       return false
     }
-    return withTimeout(() => syncing, { timers, timeoutMs: this.#limits.waitMsMax, onTimeout })
+    const timeoutMs = Math.max(0, waitMsMax - Math.max(0, this.#lostMs - savedMs))
+    const isSynced = await withTimeout(() => syncing, { timers, timeoutMs, onTimeout })
+    this.#lostMs = isSynced ? Math.max(0, this.#lostMs + clock.monotonicMs() - startMs - savedMs) : 0
+    return isSynced
   }
 }

@@ -32,8 +32,12 @@ serveBackgroundThread((host) => {
     if (syncfs(descriptor) !== 0) return 'failed'
     // syncfs alone succeeds on a file system that an error has made read-only. And it may leave writes in the disk's cache: ext4 without a
     // journal writes metadata after its flush, and XFS flushes only if its log has changes. The fsync of a regular file covers both.
-    fs.fdatasyncSync(descriptor)
-    return 'synced'
+    try {
+      fs.fdatasyncSync(descriptor)
+      return 'synced'
+    } catch {
+      return 'failed'
+    }
   }
 
   const check = (path: string): SyncVerdict => {
