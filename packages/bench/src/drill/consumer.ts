@@ -110,7 +110,7 @@ export class Consumer {
     }
   }
 
-  /** Fetches those of the member's partitions that the link's broker leads. After an error, the producer finds the new leaders. */
+  /** Fetches those of the member's partitions that the link's broker leads. Like Kafka's consumer, it updates the leaders after an error. */
   async #consume(link: Link): Promise<void> {
     const topic = this.#topic
     const fetchOnce = async (): Promise<void> => {
@@ -122,6 +122,12 @@ export class Consumer {
           partition.position = Math.max(partition.position, batchLastOffset(batch, 0) + 1)
       }
     }
-    while (!topic.signal.aborted) await topic.retry(fetchOnce)
+    while (!topic.signal.aborted) {
+      let attempts = 0
+      await topic.retry(async () => {
+        if (attempts++ > 0) await topic.refresh()
+        await fetchOnce()
+      })
+    }
   }
 }
