@@ -129,7 +129,8 @@ export class ClientConnection {
   #pipelinedKey: number | null = null
   /** Whether a handler has called `holdNext`, and its promise has not settled. */
   #isHeld = false
-  #isQueued = false
+  /** Set while the next request waits in the scheduler. */
+  #queuedAtMs: number | null = null
   /** Whether the scheduler has just resumed the connection. One request then starts even without time, so that each step makes progress. */
   #isResumed = false
   /** The class of the latest request. */
@@ -228,7 +229,7 @@ export class ClientConnection {
 
   /** Whether the next request waits in the scheduler. */
   get isQueued(): boolean {
-    return this.#isQueued
+    return this.#queuedAtMs !== null
   }
 
   /** Whether the peer has proven that it is a broker of this cluster. */
@@ -267,14 +268,15 @@ export class ClientConnection {
     return before >= 0 && bufferedBytes > 0 && takenBytes - before < bufferedBytes * PROGRESS_MIN
   }
 
-  /** Whether the authentication timeout has expired. */
+  /** Whether the authentication timeout has expired. It stands still in the scheduler, or an overload would waste its TLS handshakes. */
   isAuthenticationOverdue(nowMs: number): boolean {
-    return !this.#isHandshaking && this.#authenticator?.isTimedOut(nowMs) === true
+    return !this.#isHandshaking && this.#authenticator?.isTimedOut(this.#queuedAtMs ?? nowMs) === true
   }
 
   /** Whether the client is unauthenticated and has left a request incomplete since `sinceMs`. */
   hasStalledAuthentication(sinceMs: number): boolean {
-    return this.#authenticator?.isOpen === true && this.#assembler.holdsBytes && this.#lastActiveMs <= sinceMs
+    const awaitsBytes = this.#assembler.holdsBytes && !this.isQueued
+    return this.#authenticator?.isOpen === true && awaitsBytes && this.#lastActiveMs <= sinceMs
   }
 
   /** Sets the limits that apply after authentication. Called while the last authentication request is handled. */
@@ -340,16 +342,17 @@ export class ClientConnection {
 
   /** Returns whether the connection may work now. Otherwise it is queued, and continues by itself. */
   #takesTime(): boolean {
-    if (this.#isQueued) return false
+    if (this.isQueued) return false
     const { scheduler } = this.#options.timers
     if (this.#isResumed || scheduler.hasTime(this.#workClass)) return true
-    this.#isQueued = true
+    this.#queuedAtMs = this.#options.clock.monotonicMs()
     scheduler.add(this.#workClass, this.#resume)
     return false
   }
 
   readonly #resume = (): void => {
-    this.#isQueued = false
+    if (this.#authenticator?.isOpen === true) this.#authenticator.excludeWait(this.#queuedAtMs!)
+    this.#queuedAtMs = null
     this.#isResumed = true
     if (!this.#closed) this.#continue()
     this.#isResumed = false
@@ -565,7 +568,7 @@ export class ClientConnection {
   #hasCapacity(): boolean {
     return (
       !this.#isHeld &&
-      !this.#isQueued &&
+      !this.isQueued &&
       !this.#ending &&
       this.#gracefulClose !== 'responding' &&
       !this.#closed &&

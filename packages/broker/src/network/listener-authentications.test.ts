@@ -14,6 +14,7 @@ import { allowAll } from '../security/authorizer.ts'
 import { SaslError, type SaslStep, TransientSaslError } from '../security/sasl/mechanism.ts'
 import { brokerConfig } from '../testing/broker-fixture.ts'
 import { RawClient } from '../testing/raw-client.ts'
+import type { ClientConnection } from './connection.ts'
 import { ConnectionLimits } from './connection-limits.ts'
 import { FramePool } from './frame-pool.ts'
 import { BrokerListener, type ListenerOptions } from './listener.ts'
@@ -146,6 +147,23 @@ test('the authentication timeout begins when the handshake has ended, and its ex
   assert.equal(client.ended, false)
   await time.run(2 * AUTH_MS_MAX)
   assert.deepEqual([client.ended, limits.closed.authentication_timeout.value], [true, 1])
+})
+
+test('the authentication timeout does not count the wait for a busy broker', async () => {
+  const { time, client, listener } = await connected({ next: () => ANN })
+  for (let step = 0; step < 35; step++) time.scheduler.add('sessions', () => time.stall(AUTH_MS_MAX / 10))
+  client.send(SaslHandshake, 1, { mechanism: 'SCRIPT' })
+  const isOverdue = () =>
+    [...listener.connections].some((one) => (one as ClientConnection).isAuthenticationOverdue(time.monotonicMs()))
+  while (time.pendingTurn) {
+    time.turn()
+    await new Promise(setImmediate)
+    assert.equal(isOverdue(), false)
+  }
+  await time.run(AUTH_MS_MAX / 2)
+  assert.equal(client.ended, false)
+  await time.run(2 * AUTH_MS_MAX)
+  assert.equal(client.ended, true)
 })
 
 test('a connection that is both idle and overdue for its authentication is counted once', async () => {

@@ -105,6 +105,11 @@ export class SaslAuthenticator {
     if (Number.isFinite(this.#beganMs)) this.begin()
   }
 
+  /** Extends the authentication timeout by the time for which the broker has kept the client waiting. */
+  excludeWait(sinceMs: number): void {
+    this.#beganMs += this.#options.clock.monotonicMs() - sinceMs
+  }
+
   /** Whether the client has not authenticated yet. */
   get isOpen(): boolean {
     return this.#session === null
