@@ -29,7 +29,7 @@ const HISTORY_MS = 60 * 60_000
 /** The number of recent commits from which a group's health is evaluated. Older commits are downsampled to one per minute. */
 export const RECENT_COMMITS = 10
 const THINNED_MS = 60_000
-/** The maximum number of commits to load when an offsets topic partition is first read. */
+/** The maximum number of commits to load in one read of an offsets topic partition. */
 const COMMITS_READ_MAX = 1_000_000
 const GROUPS_MAX = 20_000
 
@@ -77,7 +77,7 @@ export class CommitHistory {
     const assignments = partitions.flatMap((partition, i) => {
       const end = ends[i]!.offset
       const first = firsts[i]!.offset
-      const from = this.#next.get(partition) ?? Math.max(first < 0 ? end : first, end - COMMITS_READ_MAX)
+      const from = Math.max(this.#next.get(partition) ?? 0, first < 0 ? end : first, end - COMMITS_READ_MAX)
       return from < end ? [{ topic: OFFSETS_TOPIC, partition, from, until: end }] : []
     })
     if (assignments.length === 0) return

@@ -62,6 +62,23 @@ test('a group with an unresponsive coordinator is not reported as caught up', as
   )
 })
 
+test('only a group with an old waiting record costs a read of its commits', async (t) => {
+  await using opened = await open()
+  const { client } = opened
+  await using producer = new Producer(client)
+  for (const partition of [0, 1]) await producer.send('orders', { partition, value: 'new' })
+  await alterGroupOffsets(client, 'busy', { offsets: [at(0, 5), at(1, 5)] })
+  await alterGroupOffsets(client, 'late', { offsets: [at(0, 5), at(1, 4)] })
+  const memory = new ClusterMemory()
+  const { mock } = t.mock.method(memory.commits, 'commitsOf')
+  const judged = (await summaries({ client, memory })).map(({ name, lag, verdict }) => `${name} ${lag} ${verdict}`)
+  assert.deepEqual(judged, ['busy 2 fine', 'late 3 stopped'])
+  assert.deepEqual(
+    mock.calls.flatMap((call) => call.arguments[1]),
+    ['late'],
+  )
+})
+
 test('the lag history uses a coarser resolution for thousands of partitions', () => {
   const minuteMs = 60_000
   const nowMs = 754.9 * minuteMs

@@ -7,8 +7,8 @@ import { inParallel } from '../in-parallel.ts'
 import type { UnknownReason } from '../views.ts'
 import { type CommitHistory, type GroupCommits, RECENT_COMMITS } from './commit-history.ts'
 import type { PastEnds } from './past-ends.ts'
-import type { RecordTimes } from './record-times.ts'
-import { type PartitionProgress, verdictOf } from './verdict.ts'
+import type { RecordTime, RecordTimes } from './record-times.ts'
+import { hasJustArrived, type PartitionProgress, verdictOf } from './verdict.ts'
 
 const MINUTE_MS = 60_000
 const TREND_MS = 5 * MINUTE_MS
@@ -111,19 +111,18 @@ interface CommittedRow {
 
 async function withHealth({ client, memory }: GroupAccess, rows: readonly CommittedRow[]): Promise<PartitionLag[]> {
   const waiting = rows.filter(({ lag }) => lag !== null && lag !== 0)
-  const committing = waiting.filter(({ commits }) => commits)
   const lagging = waiting.filter(({ lag }) => lag! > 0)
   memory.recordTimes.observe(rows, systemClock.wallMs())
-  const [times, history] = await Promise.all([
-    memory.recordTimes.arrivalsOf(
-      client,
-      lagging.map(({ topic, partition, offset, endOffset }) => ({ topic, partition, offset, end: endOffset })),
-    ),
-    committing.length === 0
-      ? null
-      : memory.commits.commitsOf(client, [...new Set(committing.map(({ group }) => group))]),
-  ])
+  const times = await memory.recordTimes.arrivalsOf(
+    client,
+    lagging.map(({ topic, partition, offset, endOffset }) => ({ topic, partition, offset, end: endOffset })),
+  )
   const timeOf = new Map(lagging.map((row, i) => [row, times[i]!]))
+  const nowMs = systemClock.wallMs()
+  // Every busy group has some lag. Its history costs a read of all its commits, and ten searches in each partition.
+  const doubtful = waiting.filter((row) => row.commits && needsHistory(timeOf.get(row) ?? null, nowMs))
+  const groups = [...new Set(doubtful.map(({ group }) => group))]
+  const history = groups.length === 0 ? null : await memory.commits.commitsOf(client, groups)
   const recent = waiting.map(({ group, topic, partition }) => {
     return (history?.get(group)?.get(`${partition} ${topic}`) ?? []).slice(-RECENT_COMMITS)
   })
@@ -135,7 +134,6 @@ async function withHealth({ client, memory }: GroupAccess, rows: readonly Commit
     commits.map((commit) => ({ ...commit, lag: Math.max(0, ends.next().value! - commit.offset) })),
   )
   const lastCommits = new Map([...(history ?? [])].map(([group, partitions]) => [group, lastCommitMs(partitions)]))
-  const nowMs = systemClock.wallMs()
   const shrinking = await trends({ client, memory }, { rows, history, nowMs })
   const judgements = new Map(
     waiting.map((row, i) => {
@@ -171,6 +169,10 @@ async function withHealth({ client, memory }: GroupAccess, rows: readonly Commit
       shrinking: shrinking.get(row) ?? null,
     }
   })
+}
+
+function needsHistory(oldest: RecordTime, nowMs: number): boolean {
+  return oldest === null || (oldest !== 'none' && !hasJustArrived(nowMs - oldest))
 }
 
 type PartitionHealth = Pick<PartitionLag, 'waitingMs' | 'verdict' | 'unknown'>

@@ -46,8 +46,7 @@ export function verdictOf(progress: PartitionProgress): Verdict | 'not-reached' 
   // Tolerate a negative lag right after a commit, because a new leader may briefly report a stale end offset.
   if (lag < 0) return last !== undefined && nowMs - last.atMs < QUIET_MS ? 'fine' : 'ahead'
   if (lag === 0) return 'fine'
-  // An unconsumed record that has only just arrived does not mean that the group is lagging.
-  if (waitingMs !== null && waitingMs < QUIET_MS) return 'fine'
+  if (waitingMs !== null && hasJustArrived(waitingMs)) return 'fine'
   if (!hasMembers && !isReadWithoutMembers(commits, nowMs)) return 'stopped'
   const isGroupReading = groupCommitMs !== null && nowMs - groupCommitMs < QUIET_MS
   if (first === undefined || last === undefined || isOverdue(commits, nowMs))
@@ -57,6 +56,11 @@ export function verdictOf(progress: PartitionProgress): Verdict | 'not-reached' 
   const isShort = last.atMs - first.atMs < QUIET_MS && commits.length < RECENT_COMMITS
   if (!isShort && last.offset === first.offset) return 'stuck'
   return lag > first.lag ? 'behind' : 'catching-up'
+}
+
+/** An unconsumed record that has only just arrived does not mean that the group is lagging. */
+export function hasJustArrived(waitingMs: number): boolean {
+  return waitingMs < QUIET_MS
 }
 
 /**
