@@ -47,9 +47,9 @@ test('limits the time for handshakes in each turn of a connection burst, and is 
   for (const client of idle.slice(1)) client.end()
   idle[0]!.resetAndDestroy()
   await gone.promise
+  for (const socket of [...clients, ...accepted]) socket.destroy()
   assert.equal(started, CLIENTS)
   assert.equal(Math.max(...perTurn), 10)
-  for (const socket of [...clients, ...accepted]) socket.destroy()
 })
 
 const MESSAGE = Buffer.from([1, 0, 0, 5, 10, 11, 12, 13, 14])
