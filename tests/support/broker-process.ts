@@ -61,8 +61,8 @@ export class BrokerProcess extends Child {
     return new BrokerProcess(command)
   }
 
-  async ready(): Promise<void> {
-    const match = await this.watchOutput('the ready line', () => READY.exec(this.output))
+  async ready({ timeoutMs }: { readonly timeoutMs?: number } = {}): Promise<void> {
+    const match = await this.watchOutput('the ready line', () => READY.exec(this.output), timeoutMs)
     if (match === null) throw new NotReadyError((await this.exited).exitCode, this.errors)
     this.#address = { host: match[1]!, port: Number(match[2]) }
   }

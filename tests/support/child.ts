@@ -152,7 +152,7 @@ export class Child implements AsyncDisposable {
   }
 
   /** Resolves with the first result of `find` that is not null, or with null once the output has ended. A timeout kills the process. */
-  protected async watchOutput<T>(what: string, find: () => T | null): Promise<T | null> {
+  protected async watchOutput<T>(what: string, find: () => T | null, timeoutMs = HANG_MS): Promise<T | null> {
     if (!this.#hasStarted) await this.exited
     const watch = async (): Promise<T | null> => {
       while (find() === null && running.has(this)) await this.#changes.wait()
@@ -160,9 +160,9 @@ export class Child implements AsyncDisposable {
     }
     const onTimeout = (): never => {
       this.signal('SIGKILL')
-      throw this.#failure(`did not print ${what} within ${HANG_MS} ms`)
+      throw this.#failure(`did not print ${what} within ${timeoutMs} ms`)
     }
-    return await withTimeout(watch, { timers: systemTimers, timeoutMs: HANG_MS, onTimeout })
+    return await withTimeout(watch, { timers: systemTimers, timeoutMs, onTimeout })
   }
 
   /** If this is false, `exited` rejects with the reason. */

@@ -9,7 +9,7 @@ import type { Audit } from './ledger.ts'
 import { securedDial } from './links.ts'
 import { Load, type LoadFigures } from './load.ts'
 import type { DrillSystem } from './nodes.ts'
-import { BROKER_IDS, type Shape, topicsOf } from './shape.ts'
+import { BROKER_IDS, type Shape, STEP_MS_MAX, topicsOf } from './shape.ts'
 import type { Partition } from './topic.ts'
 
 export const EVENTS = ['no event', 'kill a leader', 'kill the controller', 'rolling restart', 'all reconnect'] as const
@@ -38,8 +38,6 @@ export interface DrillOptions {
   readonly progress: (line: string) => void
 }
 
-/** A cluster that needs longer for one step has not settled. */
-const STEP_MS_MAX = 240_000
 const POLL_MS = 100
 const ELECTION_RETRY_MS = 5000
 const STEADY_MS = 5000

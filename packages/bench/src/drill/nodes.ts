@@ -11,7 +11,7 @@ import { takeLongestTurnMs } from '../systems/ottla.ts'
 import type { Settings } from '../systems/system.ts'
 import { interBrokerTlsSettings, tlsSettings } from '../systems/tls.ts'
 import type { Workbench } from '../workbench.ts'
-import { BROKER_IDS } from './shape.ts'
+import { BROKER_IDS, STEP_MS_MAX } from './shape.ts'
 
 /** One process of a broker. */
 export interface BrokerNode {
@@ -66,7 +66,9 @@ export function ottlaNodes(bench: Workbench, command: string): DrillSystem {
       }
       const lines = Object.entries({ ...settings, ...own }).map(([name, value]) => `${name}=${value}\n`)
       const args = [bench.write(lines.join('')), '--log-level', 'warn', '--http', `${HOST}:0`, '--add-scram', users]
-      return ottlaNode(await BrokerProcess.start({ ottla: command, dataDir: `${directory}/${id}`, listen: null, args }))
+      const broker = BrokerProcess.launch({ ottla: command, dataDir: `${directory}/${id}`, listen: null, args })
+      await broker.ready({ timeoutMs: STEP_MS_MAX })
+      return ottlaNode(broker)
     }
     return { ports, start }
   }

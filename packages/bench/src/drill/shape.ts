@@ -15,6 +15,8 @@ export interface Shape {
 export const BROKER_IDS: readonly number[] = [1, 2, 3]
 export const PARTITIONS_PER_TOPIC = 20
 export const MEMBERS_PER_GROUP = 2
+/** A cluster that needs longer for one step has not settled. */
+export const STEP_MS_MAX = 240_000
 /** The rate is the same at every size, so that only the size differs between two runs. */
 const RECORDS_PER_SECOND = 500
 
