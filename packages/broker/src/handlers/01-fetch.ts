@@ -68,6 +68,7 @@ export function fetch(parts: Parts): ServedApi<typeof Fetch> {
       ),
       readCommitted: request.isolationLevel === READ_COMMITTED,
       follower,
+      isFenced: follower !== null && parts.image().brokers.get(follower.replicaId)?.fenced === true,
       mayReadFollowers: context.apiVersion >= FOLLOWER_READS_FROM,
       rack: request.rackId,
       principal: context.principal,

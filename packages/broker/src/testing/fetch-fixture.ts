@@ -162,6 +162,7 @@ export class FetchFixture {
         logStartMoved: () => {},
         epochNeeded: () => {},
         outOfSpace: () => {},
+        brokers: { eligibleEpoch: (id) => (fixture.#image.brokers.get(id)?.fenced === false ? id : null) },
         propose: ({ proposal }) => void fixture.proposed.push(proposal.isr.map(({ id }) => id)),
         imageFreshness: {
           get currentAtMs() {

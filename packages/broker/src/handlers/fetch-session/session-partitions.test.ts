@@ -9,6 +9,7 @@ import { type FetchPartition, type FetchReader, SessionPartitions } from './sess
 
 const CONSUMER: FetchReader = {
   follower: null,
+  isFenced: false,
   mayReadFollowers: true,
   rack: '',
   readCommitted: false,

@@ -45,6 +45,8 @@ export type FetchPartitionName = Pick<FetchPartition, 'topicId' | 'topicName' | 
 export interface FetchReader {
   /** The follower that sends the fetch, or null for a consumer. */
   readonly follower: { readonly replicaId: number; readonly brokerEpoch: number } | null
+  /** Whether the follower was fenced when this fetch began, as it is during its recovery. It can then join no ISR. */
+  readonly isFenced: boolean
   /** Whether a consumer may fetch from followers. */
   readonly mayReadFollowers: boolean
   /** The consumer's rack; empty if it has none. */
@@ -284,8 +286,8 @@ export class SessionPartitions {
     if (this.#reader === null || !isSameReader(this.#reader, reader)) {
       // The reader's attributes have changed, so changes that were already reported may have to be sent again.
       this.#makeAllDue()
-      const { follower, mayReadFollowers, rack, readCommitted, principal, groups } = reader
-      this.#reader = { follower, mayReadFollowers, rack, readCommitted, principal, groups }
+      const { follower, isFenced, mayReadFollowers, rack, readCommitted, principal, groups } = reader
+      this.#reader = { follower, isFenced, mayReadFollowers, rack, readCommitted, principal, groups }
     }
     this.lastFetchMs = nowMs
     this.sentAfterMs = this.#endedMs
@@ -356,7 +358,9 @@ export class SessionPartitions {
 
 function isSameReader(a: FetchReader, b: FetchReader): boolean {
   const isSameFollower =
-    a.follower?.replicaId === b.follower?.replicaId && a.follower?.brokerEpoch === b.follower?.brokerEpoch
+    a.follower?.replicaId === b.follower?.replicaId &&
+    a.follower?.brokerEpoch === b.follower?.brokerEpoch &&
+    a.isFenced === b.isFenced
   const isSameClient = a.rack === b.rack && a.principal === b.principal && a.groups === b.groups
   return (
     isSameFollower && isSameClient && a.mayReadFollowers === b.mayReadFollowers && a.readCommitted === b.readCommitted

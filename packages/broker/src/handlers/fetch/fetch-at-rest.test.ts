@@ -48,6 +48,19 @@ test('a fetch reads only partitions that have changed, for consumers and followe
   }
 })
 
+test('a recovering broker’s fetches skip the partitions that it has copied, until it is unfenced and may join their ISRs', async () => {
+  const recovering = broker(2, { fenced: true })
+  const fixture = await FetchFixture.open({ image: { ...REPLICATED, isr: [1] }, brokers: [broker(1), recovering] })
+  await fixture.append(10)
+  const { fetch } = await atRest(fixture, FOLLOWER)
+  fixture.checks = 0
+  for (let i = 0; i < 5; i++) await fetch()
+  assert.deepEqual([fixture.checks, fixture.proposed], [0, []])
+  fixture.publishBroker({ ...recovering, fenced: false })
+  await fetch()
+  assert.deepEqual(fixture.proposed, [[1, 2]])
+})
+
 test('a follower fetch that acknowledges new records reads the partition once, and then waits', async () => {
   const fixture = await FetchFixture.open({ image: REPLICATED })
   const { next, fetch } = await atRest(fixture, FOLLOWER)

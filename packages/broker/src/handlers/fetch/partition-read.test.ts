@@ -98,6 +98,7 @@ async function prepared(given: Case, { isCached = true } = {}) {
   const partitions = SessionPartitions.ofOneFetch([requested])
   const reader = {
     follower: null,
+    isFenced: false,
     mayReadFollowers: true,
     rack: '',
     readCommitted: false,

@@ -503,9 +503,8 @@ export function isIdle(fetch: PartitionFetch, result: PartitionResult): boolean 
   const sent = session.incremental ? target : result.response
   if (highWatermark !== sent.highWatermark || logStartOffset !== sent.logStartOffset) return false
   if (follower === null) return target.requested.fetchOffset >= highWatermark && !mayBeRedirected(fetch, partition)
-  return (
-    target.requested.fetchOffset === logEndOffset && partition.leaderRole?.isFollowerIdle(follower.replicaId) === true
-  )
+  if (target.requested.fetchOffset !== logEndOffset) return false
+  return partition.leaderRole?.isFollowerIdle(follower.replicaId, fetch.request) === true
 }
 
 /**

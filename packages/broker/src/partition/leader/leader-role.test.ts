@@ -241,13 +241,14 @@ test('the high watermark waits for a follower that has caught up, and is checked
   assert.deepEqual(role.unresponsiveFollowers, [], 'nothing is uncommitted')
 })
 
-test('a follower is idle only if it is in the ISR, and everything is committed', async () => {
+test('a follower is idle only if it is in the ISR or fenced, and everything is committed', async () => {
   const { role, fetch, publish } = await leading({ replicas: [1, 2, 3, 4], isr: [1, 2, 3] })
-  const idle = () => [2, 3, 4].filter((id) => role.isFollowerIdle(id))
+  const idle = (isFenced = false) => [2, 3, 4].filter((id) => role.isFollowerIdle(id, { isFenced }))
   for (const id of [2, 4]) fetch(id, 10)
   assert.deepEqual(idle(), [])
   fetch(3, 10)
   assert.deepEqual(idle(), [2, 3])
+  assert.deepEqual(idle(true), [2, 3, 4])
   publish({ leaderEpoch: 5 })
   assert.deepEqual(idle(), [])
 })

@@ -370,11 +370,12 @@ export class LeaderRole {
     )
   }
 
-  /** Whether the follower is in the ISR and caught up, and everything is committed, so that there is nothing to replicate. */
-  isFollowerIdle(replicaId: number): boolean {
+  /** Whether a further fetch can change nothing: the follower is caught up, everything is committed, and it is in the ISR or cannot join. */
+  isFollowerIdle(replicaId: number, { isFenced }: { readonly isFenced: boolean }): boolean {
     const { logEndOffset } = this.#log
     if (this.#highWatermark.offset !== logEndOffset) return false
-    return this.#epochState.isr.includes(replicaId) && this.#epochState.syncedOffsetOf(replicaId) === logEndOffset
+    if (this.#epochState.syncedOffsetOf(replicaId) !== logEndOffset) return false
+    return isFenced || this.#epochState.isr.includes(replicaId)
   }
 
   /** Whether the follower has all committed records, or will be in sync after one more fetch. */
