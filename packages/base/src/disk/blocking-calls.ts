@@ -15,10 +15,6 @@ const PATH_AT = 12
 const PATH_BYTES_MAX = 4096
 const CALLS_MAX = 2 ** 30
 
-export function encodePath(path: string): Uint8Array {
-  return new TextEncoder().encode(path).subarray(0, PATH_BYTES_MAX)
-}
-
 export class BlockingCalls {
   readonly memory: SharedArrayBuffer
   /** Called on the calling thread when a call has ended that was marked as slow. */
@@ -34,12 +30,9 @@ export class BlockingCalls {
     this.#pathBytes = Buffer.from(memory, PATH_AT)
   }
 
-  /** `encoded` is the result of `encodePath`, which saves most of the time of a repeated call. */
-  begin(path: string, encoded?: Uint8Array): void {
+  begin(path: string): void {
     if (path !== this.#path) {
-      const bytes = encoded ?? encodePath(path)
-      this.#pathBytes.set(bytes)
-      this.#slots[PATH_BYTES] = bytes.length
+      this.#slots[PATH_BYTES] = this.#pathBytes.write(path)
       this.#path = path
     }
     this.#count = (this.#count % CALLS_MAX) + 1

@@ -8,7 +8,7 @@ import { assert } from '../assert.ts'
 import { deferred } from '../deferred.ts'
 import { fs } from '../node-modules.ts'
 import { BlockSizes } from './block-size.ts'
-import { type BlockingCalls, encodePath } from './blocking-calls.ts'
+import type { BlockingCalls } from './blocking-calls.ts'
 import { lockDirectory } from './directory-lock.ts'
 import {
   type BlockingDisk,
@@ -35,13 +35,11 @@ type Attempt = <T>(operation: string, path: string, run: () => T) => T
 
 export class NodeDisk implements BlockingDisk {
   readonly #blockSizes = new BlockSizes()
-  readonly #calls: BlockingCalls | null
   readonly #attempt: Attempt
   #gradualRemoval: GradualRemoval | null = null
 
   /** `calls` shows the synchronous calls to a watchdog. */
   constructor(calls: BlockingCalls | null = null) {
-    this.#calls = calls
     this.#attempt = attempter(calls)
   }
 
@@ -50,7 +48,7 @@ export class NodeDisk implements BlockingDisk {
     const { O_CREAT, O_RDWR, O_RDONLY } = fs.constants
     const flags = readOnly ? O_RDONLY : create ? O_RDWR | O_CREAT : O_RDWR
     const fd = this.#attempt('open', path, () => fs.openSync(path, flags, PRIVATE))
-    return new NodeDiskFile(path, { fd, calls: this.#calls })
+    return new NodeDiskFile(path, { fd, attempt: this.#attempt })
   }
 
   exists(path: string): boolean {
@@ -188,9 +186,9 @@ class NodeDiskFile implements BlockingDiskFile {
   #fd: number | null
   #inFlight = 0
 
-  constructor(path: string, { fd, calls }: { readonly fd: number; readonly calls: BlockingCalls | null }) {
+  constructor(path: string, { fd, attempt }: { readonly fd: number; readonly attempt: Attempt }) {
     this.path = path
-    this.#attempt = attempter(calls, calls === null ? undefined : encodePath(path))
+    this.#attempt = attempt
     this.#fd = fd
   }
 
@@ -316,9 +314,9 @@ function withDescriptor(path: string, flags: number, use: (fd: number) => void):
 }
 
 /** Returns a function that runs a synchronous call. It marks the call while it lasts, and converts its error. */
-function attempter(calls: BlockingCalls | null, encodedPath?: Uint8Array): Attempt {
+function attempter(calls: BlockingCalls | null): Attempt {
   return (operation, path, run) => {
-    calls?.begin(path, encodedPath)
+    calls?.begin(path)
     try {
       return run()
     } catch (error) {

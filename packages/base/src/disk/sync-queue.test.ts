@@ -233,7 +233,7 @@ describe('SyncQueue', () => {
       const disk = new MemoryDisk({ random: seededRandom(seed) })
       disk.replaceFile('/a', Buffer.from('old'))
       const queue = new SyncQueue(disk)
-      disk.crashAtOperation(disk.operations + 1 + (seed % 6))
+      disk.crashAtOperation(disk.operations + 1 + (seed % 5))
       const error = await queue.replaceFile('/a', Buffer.from('new')).catch((failure: unknown) => failure)
       disk.crash()
       const content = disk.readFile('/a').toString()

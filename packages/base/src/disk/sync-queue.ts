@@ -282,7 +282,8 @@ export class SyncQueue {
   #writeNew(path: string, content: Uint8Array): SyncedFile {
     const file = this.#disk.open(path, { create: true })
     try {
-      file.truncate(0)
+      // ext4 starts the writeback of a truncated file when it is closed, which would be on the event loop.
+      if (file.size() > 0) file.truncate(0)
       file.write(content, 0)
     } catch (error) {
       file.close()

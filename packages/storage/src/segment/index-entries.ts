@@ -142,7 +142,8 @@ export class IndexEntries {
     const to = this.#count * this.entryBytes
     const before = this.#heldFrom * this.entryBytes
     if (to > from) file.write(this.#buffer.subarray(from - before, to - before), from)
-    file.truncate(to)
+    // A truncation costs more than the write, even if it changes nothing.
+    if (file.size() !== to) file.truncate(to)
   }
 
   #grow(usedBytes: number): void {

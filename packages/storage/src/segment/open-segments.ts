@@ -324,6 +324,8 @@ export class OpenSegments implements BlockPool {
     for (const segment of this.#scarceSegments) {
       if (segment !== exempt && !segment.isPinned) this.#unload(segment, 'descriptors')
     }
+    // V8 keeps deleted entries in a Set for a while, and even the first step of an iteration skips all of them.
+    if (!this.#isFull()) return
     let visitsLeft = this.#open.size * 2
     for (const segment of this.#open) {
       if (!this.#isFull() || visitsLeft-- === 0) return
