@@ -169,7 +169,7 @@ test('a slow sync delays its group by two seconds, and no other request, and pau
 })
 
 test('syncs that are each just in time delay a burst by two seconds in all', async () => {
-  for (const syncMs of [300, 1900]) {
+  for (const syncMs of [500, 1900]) {
     const w = new Fixture()
     await w.burst()
     const startMs = w.time.monotonicMs()
@@ -180,5 +180,15 @@ test('syncs that are each just in time delay a burst by two seconds in all', asy
     }
     const elapsedMs = w.time.monotonicMs() - startMs
     assert.ok(elapsedMs > 2000 && elapsedMs < 3500, `${elapsedMs} ms`)
+  }
+})
+
+test('the delays of a busy event loop do not end the sharing', async () => {
+  const w = new Fixture()
+  await w.burst()
+  for (let round = 0; round < 50; round++) {
+    w.disk.holdSyncs(ANCHOR)
+    w.time.after(90, () => w.disk.releaseSyncs())
+    assert.equal(await w.burst(), 1)
   }
 })

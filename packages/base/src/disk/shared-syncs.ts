@@ -29,8 +29,8 @@ export interface SharedSyncLimits {
 const DEFAULT_LIMITS: SharedSyncLimits = { pendingMin: 16, burstMin: 128, groupMin: 8, waitMsMax: 2000 }
 /** A burst ends this long after its last request or group. */
 const BURST_GAP_MS_MAX = 1000
-/** The time that a shared sync saves for each path, on a rented disk. */
-const FSYNC_MS = 1
+/** The time that the fsyncs of a group would take: some turns of a busy event loop, and a flush of a rented disk for each path. */
+const FSYNCS_MS = { group: 100, path: 1 }
 /** Nothing is shared for this multiple of `waitMsMax` after a group has waited in vain. */
 const PAUSE_FACTORS = { overdue: 30, declined: 0.5 }
 
@@ -149,7 +149,7 @@ export class SharedSyncs {
     const { fileSystem, timers, clock } = this.#options
     const { waitMsMax } = this.#limits
     const startMs = clock.monotonicMs()
-    const savedMs = fileCount * FSYNC_MS
+    const savedMs = FSYNCS_MS.group + fileCount * FSYNCS_MS.path
     const syncing = fileSystem.sync(fileCount)
     const onTimeout = (): boolean => {
       this.#isOverdue = true
