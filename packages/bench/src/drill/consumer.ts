@@ -52,6 +52,10 @@ export class Consumer {
     this.#member.stop()
   }
 
+  get coordinator(): Link | null {
+    return this.#coordinator
+  }
+
   get #owned(): Partition[] {
     return this.#member.partitions.map((index) => this.#topic.partitions[index]!)
   }

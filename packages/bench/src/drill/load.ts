@@ -99,9 +99,14 @@ export class Load implements Disposable {
     return this.#applications.filter(({ topic }) => !topic.partitions.every(condition)).length
   }
 
-  /** Resolves when every client has authenticated to every broker that it uses. */
+  /**
+   * Resolves when every client has authenticated to every broker that it uses. Coordinators are dialed first, because a member's session
+   * could otherwise expire in the `DialQueue`.
+   */
   async connect(): Promise<void> {
-    await Promise.all(this.#links().map((link) => retryAsClient(() => link.open(), this.#retrying)))
+    const consumers = this.#applications.flatMap((application) => application.consumers)
+    const links = new Set([...consumers.flatMap(({ coordinator }) => coordinator ?? []), ...this.#links()])
+    await Promise.all(Array.from(links, (link) => retryAsClient(() => link.open(), this.#retrying)))
   }
 
   disconnect(): void {
