@@ -19,7 +19,7 @@ export {
   segmentOffsetsIn,
   TIME_INDEX_SUFFIX,
 } from './files/file-names.ts'
-export type { EpochStart, LeaderEpochs } from './files/leader-epochs.ts'
+export { type EpochStart, LEADER_EPOCHS_NAME, type LeaderEpochs } from './files/leader-epochs.ts'
 export {
   beginPartitionMetadata,
   PARTITION_METADATA_NAME,

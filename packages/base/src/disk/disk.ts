@@ -36,6 +36,8 @@ export interface Disk {
   syncNames(path: string): Promise<void>
   /** Reads a small file. Throws ENOENT if it is missing. */
   readFile(path: string): Buffer
+  /** Loads a small file into the page cache in the thread pool, so that `readFile` need not wait. Only a hint, which never rejects. */
+  prefetch?(path: string): Promise<void>
   /** Returns the size and modification time of a file or directory, or null if it is missing. */
   stat(path: string): FileStat | null
   /** Sets the modification time of a file. Throws ENOENT if it is missing. */

@@ -29,6 +29,15 @@ process.stdin.resume()
 `
 
 describe('NodeDisk', () => {
+  test('a prefetch closes what it has opened, and leaves errors to the read', async (t) => {
+    const [disk, root] = [new NodeDisk(), newRoot()]
+    disk.replaceFile(`${root}/small`, Buffer.from('text'))
+    const { mock } = t.mock.method(fs, 'close')
+    for (const path of [`${root}/small`, root, `${root}/missing`]) await disk.prefetch(path)
+    assert.deepEqual([mock.callCount(), `${disk.readFile(`${root}/small`)}`], [2, 'text'])
+    assert.throws(() => disk.readFile(`${root}/missing`), { code: 'ENOENT' })
+  })
+
   test('skips the directory fsync on Windows, which does not support it', async (t) => {
     const platform = Object.getOwnPropertyDescriptor(process, 'platform')!
     t.after(() => Object.defineProperty(process, 'platform', platform))

@@ -134,6 +134,15 @@ export class NodeDisk implements BlockingDisk {
     return this.#attempt('read', path, () => fs.readFileSync(path))
   }
 
+  prefetch(path: string): Promise<void> {
+    const { promise, resolve } = deferred<void>()
+    fs.open(path, fs.constants.O_RDONLY, (error, fd) => {
+      if (error != null) return resolve()
+      fs.read(fd, Buffer.allocUnsafe(1), 0, 1, 0, () => fs.close(fd, () => resolve()))
+    })
+    return promise
+  }
+
   replaceFile(path: string, content: Uint8Array): void {
     const temporary = `${path}.tmp`
     const { O_RDWR, O_CREAT, O_TRUNC } = fs.constants

@@ -11,7 +11,15 @@ import type { Random } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import type { WithProbes } from '@ottla/base/probes'
 import type { PartitionImage, TopicImage, Uuid } from '@ottla/metadata'
-import { type DelayedRemovals, fileNamesIn, type LogOptions, lostSegmentIn, segmentOffsetsIn } from '@ottla/storage'
+import {
+  type DelayedRemovals,
+  fileNamesIn,
+  LEADER_EPOCHS_NAME,
+  type LogOptions,
+  lostSegmentIn,
+  PARTITION_METADATA_NAME,
+  segmentOffsetsIn,
+} from '@ottla/storage'
 import { durableEndOf, type Held, hasJournalGap, keyOf, prepareOpened, topicAndIndexOf } from './held-partitions.ts'
 import type { DirectoryHealth } from './maintenance/directory-health.ts'
 import {
@@ -265,6 +273,7 @@ export class LogOpener implements AsyncDisposable {
   }
 
   async #openAndContinue(replica: Replica, beforeMove?: ClosedReplica): Promise<void> {
+    if (!this.#isStarted && this.#options.disk.prefetch !== undefined) await this.#prefetch(replica)
     // Opening a small log never yields to the event loop. Without this wait, a topic with a thousand partitions would block the event loop
     // for a second.
     await this.#options.timers.scheduler.next('requests')
@@ -272,6 +281,15 @@ export class LogOpener implements AsyncDisposable {
       await this.#options.timers.sleep(SLOW_OPENING_MS)
     await this.#open(replica, beforeMove).catch((error) => this.#handleOpenFailure(replica, error))
     this.#continue(replica)
+  }
+
+  /** Recovery reads these files on the event loop. They are seldom cached, so the disk would serve only one log at a time. */
+  async #prefetch(replica: Replica): Promise<void> {
+    const { disk, directories } = this.#options
+    for (const { path } of directories.filter(({ wasCleanlyStopped }) => !wasCleanlyStopped)) {
+      for (const file of [PARTITION_METADATA_NAME, LEADER_EPOCHS_NAME])
+        await disk.prefetch!(`${path}/${nameOf(replica)}/${file}`)
+    }
   }
 
   #continue(replica: Replica): void {
