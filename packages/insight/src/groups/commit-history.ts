@@ -4,7 +4,6 @@
  *
  * A user who is not authorized to read that topic gets no history.
  */
-import { systemClock } from '@ottla/base/time'
 import { type Client, listOffsets } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
 import { AssignedConsumer } from '@ottla/client/consumer'
@@ -29,14 +28,20 @@ const HISTORY_MS = 60 * 60_000
 /** The number of recent commits from which a group's health is evaluated. Older commits are downsampled to one per minute. */
 export const RECENT_COMMITS = 10
 const THINNED_MS = 60_000
-/** The maximum number of commits to load in one read of an offsets topic partition. */
+/** The maximum number of commits to load when an offsets topic partition is first read. */
 const COMMITS_READ_MAX = 1_000_000
 const GROUPS_MAX = 20_000
+/**
+ * A partition that was not read for this long is read anew. Compaction may have removed the commits of that time, and the cached ones would
+ * then pass for a group's most recent.
+ */
+const UNREAD_MS_MAX = 5 * 60_000
 
 export class CommitHistory {
   readonly #groups = new Map<string, Map<string, Commit[]>>()
   /** The next offset to read in each partition of the offsets topic. */
   readonly #next = new Map<number, number>()
+  readonly #readMs = new Map<number, number>()
   #reading: Promise<unknown> = Promise.resolve()
   readonly #permissions: KnownPermissions
 
@@ -53,7 +58,13 @@ export class CommitHistory {
     const needed = [...new Set(groups.map((group) => partitionOfKey(group, partitions.length)))]
     const led = needed.filter((partition) => partitions[partition]!.leader >= 0)
     // Reads are serialized, so that no commit is read twice.
-    const reading = this.#reading.catch(() => {}).then(() => this.#catchUp(client, led))
+    const reading = this.#reading
+      .catch(() => {})
+      .then(() => {
+        const nowMs = client.ports.clock.wallMs()
+        for (const partition of led) this.#forgetIfOutdated(partition, { partitionCount: partitions.length, nowMs })
+        return this.#catchUp(client, led)
+      })
     this.#reading = reading
     try {
       await reading
@@ -65,8 +76,17 @@ export class CommitHistory {
     return new Map(groups.map((group) => [group, this.#groups.get(group) ?? new Map()]))
   }
 
+  #forgetIfOutdated(partition: number, { partitionCount, nowMs }: { partitionCount: number; nowMs: number }): void {
+    const unreadMs = nowMs - (this.#readMs.get(partition) ?? nowMs)
+    this.#readMs.set(partition, nowMs)
+    if (unreadMs <= UNREAD_MS_MAX) return
+    this.#next.delete(partition)
+    for (const group of this.#groups.keys())
+      if (partitionOfKey(group, partitionCount) === partition) this.#groups.delete(group)
+  }
+
   async #catchUp(client: Client, partitions: readonly number[]): Promise<void> {
-    const oldestMs = systemClock.wallMs() - HISTORY_MS
+    const oldestMs = client.ports.clock.wallMs() - HISTORY_MS
     const offsetsAt = async (at: 'end' | { timestampMs: number }) =>
       await listOffsets(
         client,
@@ -77,7 +97,7 @@ export class CommitHistory {
     const assignments = partitions.flatMap((partition, i) => {
       const end = ends[i]!.offset
       const first = firsts[i]!.offset
-      const from = Math.max(this.#next.get(partition) ?? 0, first < 0 ? end : first, end - COMMITS_READ_MAX)
+      const from = this.#next.get(partition) ?? Math.max(first < 0 ? end : first, end - COMMITS_READ_MAX)
       return from < end ? [{ topic: OFFSETS_TOPIC, partition, from, until: end }] : []
     })
     if (assignments.length === 0) return

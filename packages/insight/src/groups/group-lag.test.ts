@@ -137,3 +137,19 @@ test('retries a failed read of committed offsets on the next request', async () 
     [2],
   )
 })
+
+test('after a long pause, the history has only what the offsets topic still yields', async () => {
+  await using opened = await open()
+  const { client, nowMs } = opened
+  await alterGroupOffsets(client, 'billing', { offsets: [at(0, 2)] })
+  const history = new CommitHistory()
+  const countAfter = async (ms: number) => {
+    const clock = withProperty(client.ports.clock, 'wallMs', () => nowMs + ms)
+    const later = withProperty(client, 'ports', { ...client.ports, clock })
+    return (await history.commitsOf(later, ['billing']))!.get('billing')!.get('0 orders')?.length
+  }
+  assert.deepEqual(
+    [await countAfter(0), await countAfter(HOUR_MS / 2), await countAfter(2 * HOUR_MS)],
+    [1, 1, undefined],
+  )
+})
