@@ -275,8 +275,7 @@ export class ClientConnection {
 
   /** Whether the client is unauthenticated and has left a request incomplete since `sinceMs`. */
   hasStalledAuthentication(sinceMs: number): boolean {
-    const awaitsBytes = this.#assembler.holdsBytes && !this.isQueued
-    return this.#authenticator?.isOpen === true && awaitsBytes && this.#lastActiveMs <= sinceMs
+    return this.#authenticator?.isOpen === true && this.#assembler.holdsBytes && this.#lastActiveMs <= sinceMs
   }
 
   /** Sets the limits that apply after authentication. Called while the last authentication request is handled. */

@@ -20,7 +20,7 @@ import { FramePool } from './frame-pool.ts'
 import { BrokerListener, type ListenerOptions } from './listener.ts'
 import { RangeSending } from './range-sending.ts'
 import { RequestMemory } from './request-memory.ts'
-import { AUTH_MS_MAX } from './sasl-authenticator.ts'
+import { AUTH_MS_MAX, AUTH_WAIT_MS_MAX } from './sasl-authenticator.ts'
 import { UnsentResponses } from './unsent-responses.ts'
 
 interface Script {
@@ -149,21 +149,22 @@ test('the authentication timeout begins when the handshake has ended, and its ex
   assert.deepEqual([client.ended, limits.closed.authentication_timeout.value], [true, 1])
 })
 
-test('the authentication timeout does not count the wait for a busy broker', async () => {
-  const { time, client, listener } = await connected({ next: () => ANN })
-  for (let step = 0; step < 35; step++) time.scheduler.add('sessions', () => time.stall(AUTH_MS_MAX / 10))
-  client.send(SaslHandshake, 1, { mechanism: 'SCRIPT' })
-  const isOverdue = () =>
-    [...listener.connections].some((one) => (one as ClientConnection).isAuthenticationOverdue(time.monotonicMs()))
-  while (time.pendingTurn) {
-    time.turn()
-    await new Promise(setImmediate)
-    assert.equal(isOverdue(), false)
+test('the authentication timeout does not count the wait for a busy broker, up to a bound', async () => {
+  for (const waitMs of [AUTH_WAIT_MS_MAX / 2, 2 * AUTH_WAIT_MS_MAX]) {
+    const { time, client, listener } = await connected({ next: () => ANN })
+    for (let ms = 0; ms < waitMs; ms += 1000) time.scheduler.add('sessions', () => time.stall(1000))
+    client.send(SaslHandshake, 1, { mechanism: 'SCRIPT' })
+    const [connection] = listener.connections as Iterable<ClientConnection>
+    while (time.pendingTurn) {
+      time.turn()
+      await new Promise(setImmediate)
+      if (connection!.isQueued) assert.equal(connection!.isAuthenticationOverdue(time.monotonicMs()), false)
+    }
+    await time.run(AUTH_MS_MAX / 2)
+    assert.equal(client.ended, waitMs > AUTH_WAIT_MS_MAX)
+    await time.run(2 * AUTH_MS_MAX)
+    assert.equal(client.ended, true)
   }
-  await time.run(AUTH_MS_MAX / 2)
-  assert.equal(client.ended, false)
-  await time.run(2 * AUTH_MS_MAX)
-  assert.equal(client.ended, true)
 })
 
 test('a connection that is both idle and overdue for its authentication is counted once', async () => {

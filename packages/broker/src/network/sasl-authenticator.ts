@@ -38,6 +38,8 @@ import { isService } from '../security/service-principal.ts'
 
 /** The time that a client has to complete authentication. */
 export const AUTH_MS_MAX = 10_000
+/** The most that waits in the scheduler add to it. A client that sends single bytes would otherwise never run out of time. */
+export const AUTH_WAIT_MS_MAX = 60_000
 /** Minimum interval between the starts of two re-authentications. */
 const REAUTH_INTERVAL_MS_MIN = 1_000
 /** Maximum length of a user name in the log. */
@@ -86,6 +88,7 @@ interface Session {
 export class SaslAuthenticator {
   readonly #options: SaslAuthenticatorOptions
   #beganMs = Number.POSITIVE_INFINITY
+  #waitedMs = 0
   /** The SASL exchange in progress. */
   #exchange: Exchange | null = null
   #session: Session | null = null
@@ -107,7 +110,7 @@ export class SaslAuthenticator {
 
   /** Extends the authentication timeout by the time for which the broker has kept the client waiting. */
   excludeWait(sinceMs: number): void {
-    this.#beganMs += this.#options.clock.monotonicMs() - sinceMs
+    this.#waitedMs += this.#options.clock.monotonicMs() - sinceMs
   }
 
   /** Whether the client has not authenticated yet. */
@@ -116,7 +119,7 @@ export class SaslAuthenticator {
   }
 
   isTimedOut(nowMs: number): boolean {
-    return this.isOpen && nowMs - this.#beganMs > AUTH_MS_MAX
+    return this.isOpen && nowMs - this.#beganMs > AUTH_MS_MAX + Math.min(this.#waitedMs, AUTH_WAIT_MS_MAX)
   }
 
   /**
