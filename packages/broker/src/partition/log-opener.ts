@@ -10,6 +10,7 @@
 import type { Random } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import type { WithProbes } from '@ottla/base/probes'
+import { withTimeout } from '@ottla/base/time'
 import type { PartitionImage, TopicImage, Uuid } from '@ottla/metadata'
 import {
   type DelayedRemovals,
@@ -102,6 +103,8 @@ export interface LogOpenerHost {
 
 /** The maximum number of concurrent log recoveries. Higher concurrency would only increase disk contention. */
 const OPENING_MAX = 32
+/** The disk watchdog does not see a prefetch, so it finds a hung disk only by the read that follows. */
+const PREFETCH_MS_MAX = 1000
 /** The simulator's delay of a log, which stands for the queue of a large topic. It exceeds the time that a batch waits for its log. */
 const SLOW_OPENING_MS = 1_200
 
@@ -273,12 +276,13 @@ export class LogOpener implements AsyncDisposable {
   }
 
   async #openAndContinue(replica: Replica, beforeMove?: ClosedReplica): Promise<void> {
-    if (!this.#isStarted && this.#options.disk.prefetch !== undefined) await this.#prefetch(replica)
+    const { disk, timers } = this.#options
+    if (!this.#isStarted && disk.prefetch !== undefined)
+      await withTimeout(() => this.#prefetch(replica), { timers, timeoutMs: PREFETCH_MS_MAX })
     // Opening a small log never yields to the event loop. Without this wait, a topic with a thousand partitions would block the event loop
     // for a second.
-    await this.#options.timers.scheduler.next('requests')
-    if (this.#isStarted && this.#options.probes?.buggify('broker.log-opens-slowly'))
-      await this.#options.timers.sleep(SLOW_OPENING_MS)
+    await timers.scheduler.next('requests')
+    if (this.#isStarted && this.#options.probes?.buggify('broker.log-opens-slowly')) await timers.sleep(SLOW_OPENING_MS)
     await this.#open(replica, beforeMove).catch((error) => this.#handleOpenFailure(replica, error))
     this.#continue(replica)
   }

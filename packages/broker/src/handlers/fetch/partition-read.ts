@@ -491,7 +491,7 @@ function resultOf(
 
 /**
  * Whether the session's next fetches can skip the partition until it reports a change. This requires that the reader is caught up, and that
- * the result depends on neither elapsed time nor the state of another broker.
+ * the result depends on neither elapsed time nor the state of another broker, except for what `FetchReader` holds.
  */
 export function isIdle(fetch: PartitionFetch, result: PartitionResult): boolean {
   const { partition, target } = result
