@@ -160,7 +160,7 @@ export class SharedSyncs {
     }
     const timeoutMs = Math.max(0, waitMsMax - Math.max(0, this.#lostMs - savedMs))
     const isSynced = await withTimeout(() => syncing, { timers, timeoutMs, onTimeout })
-    this.#lostMs = isSynced ? Math.max(0, this.#lostMs + clock.monotonicMs() - startMs - savedMs) : 0
+    if (isSynced) this.#lostMs = Math.max(0, this.#lostMs + clock.monotonicMs() - startMs - savedMs)
     return isSynced
   }
 }
