@@ -198,6 +198,17 @@ table(addCertificates, {
         'ssl.keystore.certificate.chain': `${CERTS}.keystore.pem`,
       },
     },
+    'a listener with its own key store does not inherit the mounted PEM key': {
+      given: { ...OWN_KEY, listeners: 'SSL://a:1,SASL_SSL://a:2' },
+      environment: { KAFKA_TLS_TYPE: 'PEM' },
+      files: [`${CERTS}.keystore.key`, `${CERTS}.keystore.pem`],
+      settings: {
+        ...PEM,
+        ...REQUIRED,
+        'listener.name.sasl_ssl.ssl.keystore.key': `${CERTS}.keystore.key`,
+        'listener.name.sasl_ssl.ssl.keystore.certificate.chain': `${CERTS}.keystore.pem`,
+      },
+    },
     'a missing PEM key is refused': {
       environment: { KAFKA_TLS_TYPE: 'PEM' },
       settings: { ...PEM, ...REQUIRED },

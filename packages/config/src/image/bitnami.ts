@@ -111,8 +111,13 @@ export function addCertificates(draft: Draft): void {
     draft.setDefault('ssl.truststore.location', trusted, { from: 'KAFKA_TLS_TRUSTSTORE_FILE' })
   const hasKey = (prefix: string): boolean =>
     ['location', 'key'].some((part) => draft.values.has(`${prefix}ssl.keystore.${part}`))
-  if (hasKey('') || listeners.every(({ name }) => hasKey(`listener.name.${name.toLowerCase()}.`))) return
+  const keyless = listeners.map(({ name }) => `listener.name.${name.toLowerCase()}.`).filter((one) => !hasKey(one))
+  if (hasKey('') || keyless.length === 0) return
   if (type === 'JKS') return draft.setDefault('ssl.keystore.location', pathOf('kafka.keystore.jks'))
-  draft.setDefault('ssl.keystore.key', draft.read(pathOf('kafka.keystore.key')))
-  draft.setDefault('ssl.keystore.certificate.chain', draft.read(pathOf('kafka.keystore.pem')))
+  const [key, chain] = ['key', 'pem'].map((suffix) => draft.read(pathOf(`kafka.keystore.${suffix}`)))
+  // A listener with a key store of its own must not inherit a key.
+  for (const prefix of keyless.length === listeners.length ? [''] : keyless) {
+    draft.setDefault(`${prefix}ssl.keystore.key`, key)
+    draft.setDefault(`${prefix}ssl.keystore.certificate.chain`, chain)
+  }
 }
