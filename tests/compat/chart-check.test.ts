@@ -75,7 +75,7 @@ test('a file on a claim that only the brokers mount does not reject the upgrade'
     { variables: { OTTLA_SECRETS: claim, KAFKA_SSL_KEY_CREDENTIALS: 'password' } },
   ])
     assert.equal(await check(change, options), PASSED)
-  assert.match(await check({ unmounted: [`${CHART}/other`] }, { setting: store }), /would not start.*ca\.crt/s)
+  assert.match(await check({ unmounted: [`${CHART}/clai`] }, { setting: store }), /would not start.*ca\.crt/s)
   assert.match(await check(change, { setting: `${store}\nnum.partitions=x` }), /num\.partitions/)
 })
 

@@ -83,7 +83,9 @@ function writeSubstitutes(): void {
 
 function mayAffectOnlyThisPod(reason: string): boolean {
   if (!MISSING_INPUT.test(reason)) return false
-  return upgrade.mayHaveInjector || upgrade.unmounted.some((path) => reason.includes(path))
+  const paths = reason.match(/\/[^\s"':]*/g) ?? []
+  const isNamed = (mount: string): boolean => paths.some((path) => `${path}/`.startsWith(mount.replace(/\/?$/, '/')))
+  return upgrade.mayHaveInjector || upgrade.unmounted.some(isNamed)
 }
 
 function settingsProblem(): string | null {
