@@ -17,6 +17,11 @@ const PAIR_MS = 250
 const BRANCH_ONE_IN = 3
 /** The limits and budgets are lowered in one in this many runs, so that most runs batch and pipeline as production does. */
 const LOW_LIMITS_ONE_IN = 3
+/**
+ * The simulated network has no send buffer, so a response gets one piece through in each network delay. With smaller pieces than these, a
+ * follower cannot keep up with the 500 KB/s of the stopped readers' topic.
+ */
+const LARGE_PIECE_BYTES = [30_000, 70_000]
 /** The possible values of N, where an enabled branch is taken with probability 1/N. */
 const TAKEN_ONE_IN = [2, 4, 16] as const
 
@@ -78,7 +83,8 @@ export class ClusterProbes {
 
   #knob(name: KnobName): number | undefined {
     if (this.#knobs.has(name)) return this.#knobs.get(name)
-    const values = PROBE_TABLES.flatMap(({ knobs }) => knobs[name] ?? [])
+    const needsLargePieces = name === 'limit.piece-bytes' && this.#trial.features.has('load:stopped-readers')
+    const values = needsLargePieces ? LARGE_PIECE_BYTES : PROBE_TABLES.flatMap(({ knobs }) => knobs[name] ?? [])
     const isVaried = !name.startsWith('limit.') || this.#trial.has('low-limits', LOW_LIMITS_ONE_IN)
     const value = isVaried ? this.#trial.pick<number | undefined>(`knob:${name}`, [undefined, ...values]) : undefined
     this.#knobs.set(name, value)
