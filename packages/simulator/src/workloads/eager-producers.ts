@@ -153,7 +153,10 @@ export class EagerProducers implements Workload {
 
   /** Sends the next batches on one connection without waiting for responses, and returns their outcomes. */
   async #sendWindow(writer: Writer, leader: number): Promise<(ErrorName | 'no response')[]> {
-    const { connections } = this.#options.writer
+    const { connections, metadata } = this.#options.writer
+    // The client forgets a broker that was fenced during its last refresh.
+    if (leader >= 0 && !connections.brokers.has(leader))
+      await metadata.refresh({ signal: this.#stop.signal }).catch(() => {})
     const connection = await connections.to(leader, `producer ${writer.producerId}`).catch(() => null)
     if (connection === null) return ['no response']
     const outcomes = []
