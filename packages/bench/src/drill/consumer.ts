@@ -63,7 +63,9 @@ export class Consumer {
   /** Retries the request until a coordinator has answered it. */
   readonly #askCoordinator: BrokerConnection['request'] = (api, value, options) =>
     this.#topic.retry(async () => {
-      if (!this.#isCoordinatorKnown) this.#useCoordinator(await this.#topic.findCoordinator())
+      // The producer's connections may be far behind this one in the `DialQueue`.
+      const own = this.#coordinator?.isOpenOrOpening === true ? this.#coordinator : undefined
+      if (!this.#isCoordinatorKnown) this.#useCoordinator(await this.#topic.findCoordinator(own))
       try {
         const response = await this.#coordinator!.request(api, value, options)
         const { errorCode = 0 } = response as { errorCode?: number }

@@ -76,6 +76,10 @@ export class Link {
     return this.#connection?.isClosed === false
   }
 
+  get isOpenOrOpening(): boolean {
+    return this.isOpen || this.#opening !== null
+  }
+
   get isIdle(): boolean {
     return this.#connection?.inFlightCount === 0
   }

@@ -105,8 +105,8 @@ export class Topic {
   }
 
   /** Returns the id of the broker that coordinates the topic's group. */
-  async findCoordinator(): Promise<number> {
-    const { coordinators } = await this.anyLink().request(FindCoordinator, { coordinatorKeys: [this.name] })
+  async findCoordinator(link = this.anyLink()): Promise<number> {
+    const { coordinators } = await link.request(FindCoordinator, { coordinatorKeys: [this.name] })
     checkCode(coordinators[0]!.errorCode)
     return coordinators[0]!.nodeId
   }
