@@ -70,7 +70,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     // These tests need their own process because they inspect that process: the first counts its timers and sockets, and the second
     // searches its heap.
     { files: [`${BROKER}/integration/lifetime`, 'packages/client/src/consumer/fetch-buffer'] },
-    // This test replaces the timers of its process. They drive the scheduler, which the brokers of other files would lose for good.
+    // This test replaces the timers of its process. They drive the scheduler, which the brokers of other files would lose permanently.
     { files: ['packages/service/src/caller-clients.model'] },
     // This test takes over the warnings of its process.
     { files: ['packages/ottla/src/ignored-options'] },

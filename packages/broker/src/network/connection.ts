@@ -268,7 +268,7 @@ export class ClientConnection {
     return before >= 0 && bufferedBytes > 0 && takenBytes - before < bufferedBytes * PROGRESS_MIN
   }
 
-  /** Whether the authentication timeout has expired. It stands still in the scheduler, or an overload would waste its TLS handshakes. */
+  /** Whether the authentication timeout has expired. It is paused in the scheduler, or an overload would waste its TLS handshakes. */
   isAuthenticationOverdue(nowMs: number): boolean {
     return !this.#isHandshaking && this.#authenticator?.isTimedOut(this.#queuedAtMs ?? nowMs) === true
   }

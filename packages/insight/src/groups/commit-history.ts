@@ -32,7 +32,7 @@ const THINNED_MS = 60_000
 const COMMITS_READ_MAX = 1_000_000
 const GROUPS_MAX = 20_000
 /**
- * A partition that was not read for this long is read anew. Compaction may have removed the commits of that time, and the cached ones would
+ * A partition that was not read for this long is reloaded. Compaction may have removed the commits of that time, and the cached ones would
  * then pass for a group's most recent.
  */
 const UNREAD_MS_MAX = 5 * 60_000
