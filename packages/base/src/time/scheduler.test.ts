@@ -57,7 +57,7 @@ test('a request is answered before bulk work continues, and waits less than a mi
 
 test('when classes are saturated, each gets an equal share, however many jobs the others have', async () => {
   const time = new FakeTime()
-  const stats = time.scheduler.stats.filter(({ name }) => name !== 'writes')
+  const stats = time.scheduler.stats.filter(({ name }) => name !== 'writes' && name !== 'replication')
   const used = stats.map(({ name }, index) => Array.from({ length: 2 + index }, () => saturate(time, name)))
   for (let count = 0; count < 100; count++) await turn(time)
   assert.ok(time.monotonicMs() <= 110 * BUDGET_MS)
@@ -68,11 +68,13 @@ test('when classes are saturated, each gets an equal share, however many jobs th
   }
 })
 
-test('writes get about half of a saturated loop, so that they keep up with the appends', async () => {
+test('in a saturated turn, writes get a whole budget, replication half of one, and the others share less than one', async () => {
   const time = new FakeTime()
-  const writes = WORK_CLASSES.map((name) => saturate(time, name))[WORK_CLASSES.indexOf('writes')]!
+  const used = Object.fromEntries(WORK_CLASSES.map((name) => [name, saturate(time, name)]))
   for (let count = 0; count < 10; count++) await turn(time)
-  assert.ok(writes.ms >= time.monotonicMs() / 2 && time.monotonicMs() <= 20 * BUDGET_MS)
+  const { writes, replication, ...others } = used
+  assert.deepEqual([writes!.ms, replication!.ms], [10 * BUDGET_MS, 5 * BUDGET_MS])
+  assert.ok(Object.values(others).every(({ ms }) => ms > BUDGET_MS && ms < 2 * BUDGET_MS))
 })
 
 test('a job and a long queue of its class each get half of the time, even after a pause in a step', async () => {
@@ -159,6 +161,8 @@ test('the other steps still run after one has thrown', async () => {
 
 test('model: under random bursts, each class keeps its order and advances in every turn, and no turn is long', async () => {
   const COST_MS_MAX = 0.5
+  // The input, replication, the least shares of five more classes, and one step beyond each limit.
+  const TURN_MS_MAX = BUDGET_MS * (1 + 1 / 2 + 5 / 7) + 8 * COST_MS_MAX
   await eachSeed({ file: import.meta.url, count: 4 }, async (seed) => {
     const random = seededRandom(`scheduler ${seed}`)
     const time = new FakeTime()
@@ -190,7 +194,7 @@ test('model: under random bursts, each class keeps its order and advances in eve
         classes.every(({ done }, index) => done.length >= due[index]!),
         'a class has starved',
       )
-      assert.ok(time.monotonicMs() - startMs - writesMs <= 2 * BUDGET_MS + 8 * COST_MS_MAX, 'a turn was too long')
+      assert.ok(time.monotonicMs() - startMs - writesMs <= TURN_MS_MAX, 'a turn was too long')
     }
     for (const [index, { arrived, done, waitedMs }] of classes.entries()) {
       assert.deepEqual(done, [...Array(arrived).keys()])

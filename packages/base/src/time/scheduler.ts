@@ -3,7 +3,7 @@
  *
  * A turn of the loop has two phases, and each may use `BUDGET_MS`. While the loop reads its input, work runs at once, unless its class
  * has a queue or the budget is spent. At the end of the turn, the queues run in the order of their classes, and share the budget equally.
- * Only a backlog of writes may exceed it.
+ * The classes that started requests wait for get more: replication at least half of a budget, and writes a whole one.
  *
  * Invariant: every class with a queue runs at least one step in every turn, and starts no further step after its share.
  * The callers bound the queues: a connection, a log, a segment or a job has one entry at a time.
@@ -206,8 +206,7 @@ export class Scheduler {
     const queue = this.#queues[this.#running]!
     this.#charge(queue, nowMs)
     if (queue.name === 'writes') return this.#runWrites(queue, nowMs)
-    // A long step of an earlier class must not reduce this one to a single step in each turn.
-    const equalMs = Math.max((this.#turnEndMs! - nowMs) / sharing, BUDGET_MS / WORK_CLASSES.length)
+    const equalMs = Math.max((this.#turnEndMs! - nowMs) / sharing, shareMsMinOf(queue))
     const bulkMs = Math.max(BULK_MS_MIN, (nowMs - this.#turnStartMs) * BULK_SHARE)
     this.#shareEndMs = nowMs + (isBulk(queue) ? Math.min(equalMs, bulkMs) : equalMs)
     this.#runStep(queue, nowMs)
@@ -265,6 +264,14 @@ export class Scheduler {
     this.#enter()
     for (const queue of this.#queues) if (hasWork(queue)) this.#options.onBacklog?.(queue.name)
   }
+}
+
+/**
+ * A long step of an earlier class must not reduce a later one to a single step in each turn. And a broker that its own clients overload
+ * must keep up as a follower, or it stalls the producers of all other leaders.
+ */
+function shareMsMinOf({ name }: Queue): number {
+  return BUDGET_MS / (name === 'replication' ? 2 : WORK_CLASSES.length)
 }
 
 function isBulk({ name }: Queue): boolean {
