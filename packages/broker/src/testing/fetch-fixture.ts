@@ -97,6 +97,8 @@ export class FetchFixture {
   checks = 0
   /** The ISRs that the partition has proposed. */
   readonly proposed: (readonly number[])[] = []
+  /** Rejects the latest of them, as the controller would. */
+  rejectProposal = (): void => {}
   /** The components of this broker that other handlers need. */
   readonly parts: Pick<
     BrokerParts,
@@ -163,7 +165,10 @@ export class FetchFixture {
         epochNeeded: () => {},
         outOfSpace: () => {},
         brokers: { eligibleEpoch: (id) => (fixture.#image.brokers.get(id)?.fenced === false ? id : null) },
-        propose: ({ proposal }) => void fixture.proposed.push(proposal.isr.map(({ id }) => id)),
+        propose: ({ proposal, withdraw }) => {
+          fixture.proposed.push(proposal.isr.map(({ id }) => id))
+          fixture.rejectProposal = withdraw
+        },
         imageFreshness: {
           get currentAtMs() {
             return (

@@ -61,6 +61,40 @@ test('a recovering broker’s fetches skip the partitions that it has copied, un
   assert.deepEqual(fixture.proposed, [[1, 2]])
 })
 
+test('a follower’s fetches skip a partition while its ISR change is pending, and propose it again if it fails', async () => {
+  const image = { ...REPLICATED, isr: [1] }
+  const failures = [
+    (one: FetchFixture) => one.rejectProposal(),
+    (one: FetchFixture) => one.publish({ ...image, partitionEpoch: 1 }),
+  ]
+  for (const fail of failures) {
+    const fixture = await FetchFixture.open({ image, brokers: [broker(1), broker(2)] })
+    await fixture.append(10)
+    const { fetch } = await atRest(fixture, FOLLOWER)
+    fixture.checks = 0
+    for (let i = 0; i < 5; i++) await fetch()
+    assert.deepEqual([fixture.checks, fixture.proposed.splice(0)], [0, [[1, 2]]])
+    await fail(fixture)
+    await fetch()
+    assert.deepEqual(fixture.proposed, [[1, 2]])
+  }
+})
+
+test('a follower’s fetches skip a partition that waits for a slower follower, until it is committed', async () => {
+  const fixture = await FetchFixture.open({ image: { ...LEADER, replicas: [1, 2, 3], isr: [1, 2, 3] } })
+  await fixture.append(10)
+  const { fetch } = await atRest(fixture, FOLLOWER)
+  fixture.checks = 0
+  for (let i = 0; i < 5; i++) {
+    await fixture.log.time.run(500)
+    await fetch()
+  }
+  const role = fixture.partition.leaderRole!
+  assert.deepEqual([fixture.checks, role.unresponsiveFollowers], [0, [3]])
+  role.observeFollower({ replicaId: 3, brokerEpoch: 3, fetchOffset: 1, logStartOffset: 0 })
+  assert.equal((await fetch())!.highWatermark, 1)
+})
+
 test('a follower fetch that acknowledges new records reads the partition once, and then waits', async () => {
   const fixture = await FetchFixture.open({ image: REPLICATED })
   const { next, fetch } = await atRest(fixture, FOLLOWER)

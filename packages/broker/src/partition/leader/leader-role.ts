@@ -370,12 +370,13 @@ export class LeaderRole {
     )
   }
 
-  /** Whether a further fetch can change nothing: the follower is caught up, everything is committed, and it is in the ISR or cannot join. */
+  /**
+   * Whether a further fetch can change nothing: the follower is caught up, and it is in the ISR or cannot be proposed for it now. Its fetch
+   * session is notified when the high watermark advances, and when a proposal is accepted or rejected.
+   */
   isFollowerIdle(replicaId: number, { isFenced }: { readonly isFenced: boolean }): boolean {
-    const { logEndOffset } = this.#log
-    if (this.#highWatermark.offset !== logEndOffset) return false
-    if (this.#epochState.syncedOffsetOf(replicaId) !== logEndOffset) return false
-    return isFenced || this.#epochState.isr.includes(replicaId)
+    if (this.#epochState.syncedOffsetOf(replicaId) !== this.#log.logEndOffset) return false
+    return isFenced || this.hasProposal || this.#epochState.isr.includes(replicaId)
   }
 
   /** Whether the follower has all committed records, or will be in sync after one more fetch. */
