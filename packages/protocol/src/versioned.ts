@@ -14,8 +14,11 @@ import type { Input, Output, Table } from './types.ts'
 import { DecodeError } from './wire.ts'
 import { Writer } from './writer.ts'
 
+/** The results share its buffers, as those of `Buffer.from` do. A buffer for each would cost a commit two allocations for each partition. */
+const writer = new Writer(0)
+
 export function encodeVersioned<T extends Table>(message: DataMessage<T>, version: number, value: Input<T>): Buffer {
-  const writer = new Writer(256)
+  writer.reset()
   writer.int16(version)
   message.at(version).write(writer, value)
   return writer.toBuffer()
@@ -44,7 +47,7 @@ export function decodeVersioned<T extends Table>(
 
 export function encodeKey<T extends Table>(message: DataMessage<T>, value: Input<T>): Buffer {
   assert(message.type >= 0, `${message.name} has a type`)
-  const writer = new Writer(256)
+  writer.reset()
   writer.int16(message.type)
   message.at(0).write(writer, value)
   return writer.toBuffer()
