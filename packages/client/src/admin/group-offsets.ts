@@ -53,28 +53,50 @@ export async function listGroupOffsets(
   options: AdminOptions = {},
 ): Promise<GroupOffset[]> {
   warnOfCall(client, 'listGroupOffsets', options)
+  const [offsets] = await withLags(client, [await groupPositions(client, groupId, options)], options)
+  return offsets!
+}
+
+/** A committed offset, or a share group's start offset with the lag that its coordinator reports. */
+export type GroupPosition = CommittedOffset & { readonly lag?: number }
+
+/** The first half of `listGroupOffsets`, which asks only the coordinator. */
+export async function groupPositions(client: Client, groupId: string, options: AdminOptions): Promise<GroupPosition[]> {
   const coordinator = new Coordinator(client, groupId)
   const own = await retryRequest(
     client,
     () => fetchOnce(coordinator, { partitions: null, identity: null, ...abortOf(options) }),
     boundsOf(options),
   )
-  const committed: readonly (CommittedOffset & { readonly lag?: number })[] =
-    own.length > 0 ? own : ((await listShareOffsets(coordinator, options)) ?? [])
-  const ends = await endOffsets(client, committed, options)
-  const lagging = committed.filter((row) => (ends.get(partitionKey(row)) ?? -1) > row.offset)
+  return own.length > 0 ? own : ((await listShareOffsets(coordinator, options)) ?? [])
+}
+
+/** The second half, which asks the leaders, with the same requests for any number of groups. Rejects if any of them fails. */
+export async function withLags(
+  client: Client,
+  groups: readonly (readonly GroupPosition[])[],
+  options: AdminOptions,
+): Promise<GroupOffset[][]> {
+  const committed = groups.flat()
+  const ends = await endOffsets(client, distinct(committed), options)
+  const lagging = distinct(committed.filter((row) => (ends.get(partitionKey(row)) ?? -1) > row.offset))
   const queries = lagging.map(({ topic, partition }) => ({ topic, partition, at: 'beginning' as const }))
   const beginnings = new Map(
     (await listOffsets(client, queries, options)).map((row) => [partitionKey(row), row.offset]),
   )
-  return committed
-    .map((row) => {
-      const endOffset = ends.get(partitionKey(row)) ?? -1
-      const next = Math.max(row.offset, beginnings.get(partitionKey(row)) ?? 0)
-      const inLog = endOffset < 0 ? -1 : Math.max(0, endOffset - next)
-      return { ...row, endOffset, lag: row.lag === undefined || row.lag < 0 ? inLog : Math.min(row.lag, inLog) }
-    })
-    .sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1))
+  const withLag = (row: GroupPosition): GroupOffset => {
+    const endOffset = ends.get(partitionKey(row)) ?? -1
+    const next = Math.max(row.offset, beginnings.get(partitionKey(row)) ?? 0)
+    const inLog = endOffset < 0 ? -1 : Math.max(0, endOffset - next)
+    return { ...row, endOffset, lag: row.lag === undefined || row.lag < 0 ? inLog : Math.min(row.lag, inLog) }
+  }
+  return groups.map((rows) =>
+    rows.map(withLag).sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1)),
+  )
+}
+
+function distinct(partitions: readonly GroupPartition[]): GroupPartition[] {
+  return [...new Map(partitions.map((row) => [partitionKey(row), row])).values()]
 }
 
 /** Returns the end offsets of the partitions. Omits partitions that do not exist or have no leader. */

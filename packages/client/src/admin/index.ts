@@ -4,6 +4,7 @@ export { authorizedOperations } from './authorized-operations.ts'
 export { adminRequest, controllerRequest, errorOf, groupBounds } from './call.ts'
 export { listBrokers } from './cluster.ts'
 export { listConfigResources } from './configs.ts'
+export { type GroupPosition, groupPositions, withLags } from './group-offsets.ts'
 export { listLeaderless } from './leaderless.ts'
 export {
   FETCH_BY_NAME_MAX,

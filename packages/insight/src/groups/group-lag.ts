@@ -1,7 +1,7 @@
 /** Computes the lag of groups in records and in seconds, with a health status for each partition. */
-import { systemClock } from '@ottla/base/time'
+import { systemClock, withTimeout } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
-import { type GroupOffset as CommittedOffset, listGroupOffsets } from '@ottla/client/admin'
+import { type GroupOffset as CommittedOffset, type GroupPosition, groupPositions, withLags } from '@ottla/client/admin'
 import type { KnownPermissions } from '../access/known-permissions.ts'
 import { inParallel } from '../in-parallel.ts'
 import type { UnknownReason } from '../views.ts'
@@ -65,12 +65,10 @@ export async function groupLags(
   access: GroupAccess,
   groups: readonly LagQuery[],
 ): Promise<ReadonlyMap<string, readonly PartitionLag[] | Error>> {
-  const committed = await inParallel(groups, async ({ name, hasMembers, commits }) => {
-    const response = listGroupOffsets(access.client, name, { timeoutMs: GROUP_MS_MAX })
-    return await response.then(
-      (offsets) => offsets.map((row) => ({ ...row, lag: signedLag(row), group: name, hasMembers, commits })),
-      (error: Error) => error,
-    )
+  const committed = (await offsetsOf(access.client, groups)).map((offsets, i) => {
+    if (offsets instanceof Error) return offsets
+    const { name, hasMembers, commits } = groups[i]!
+    return offsets.map((row) => ({ ...row, lag: signedLag(row), group: name, hasMembers, commits }))
   })
   const known = committed.flatMap((one) => (one instanceof Error ? [] : [one]))
   const lags: PartitionLag[][] = []
@@ -82,6 +80,31 @@ export async function groupLags(
       return [name, result instanceof Error ? result : (byGroup.get(name) ?? [])]
     }),
   )
+}
+
+/**
+ * A leader confirms its leadership for each request for end offsets, so the groups share these requests. After a failure, each group asks
+ * alone, so that only those of the affected partitions fail.
+ */
+async function offsetsOf(client: Client, groups: readonly LagQuery[]): Promise<(CommittedOffset[] | Error)[]> {
+  const options = { timeoutMs: GROUP_MS_MAX }
+  const asResult = (error: Error): Error => error
+  const found = await inParallel(groups, ({ name }) => groupPositions(client, name, options).catch(asResult))
+  const positions = found.map((one) => (one instanceof Error ? [] : one))
+  const offsets =
+    (await sharedLags(client, positions)) ??
+    (await inParallel(positions, (one) => withLags(client, [one], options).then(([rows]) => rows!, asResult)))
+  return found.map((one, i) => (one instanceof Error ? one : offsets[i]!))
+}
+
+/** Returns null after a failure. It does not retry, because the groups' own requests do. */
+async function sharedLags(client: Client, positions: readonly GroupPosition[][]): Promise<CommittedOffset[][] | null> {
+  const attempt = async (): Promise<CommittedOffset[][]> => {
+    await client.metadata.findAll([...new Set(positions.flat().map(({ topic }) => topic))])
+    return await withLags(client, positions, { timeoutMs: 0 })
+  }
+  const { timers } = client.ports
+  return await withTimeout(attempt, { timers, timeoutMs: GROUP_MS_MAX, onTimeout: () => null }).catch(() => null)
 }
 
 /** Splits the groups into chunks, combining the rows of small groups. Processing all groups at once would block other requests. */
