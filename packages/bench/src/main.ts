@@ -2,8 +2,10 @@
  * The entry point of `npm run bench`. Exit codes: 0 all rows ran, 1 a contender failed, the soak lacked some background work or the drill
  * missed a requirement, 2 invalid arguments, 130 interrupted by Ctrl-C.
  */
+
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setFlagsFromString } from 'node:v8'
 import { NodeDisk } from '@ottla/base/disk'
 import { holdProcess, processStdio } from '@ottla/base/terminal'
 import { REPOSITORY } from '../../../tests/support/processes.ts'
@@ -121,6 +123,8 @@ async function drill({ bench, ottla, kafka }: Field, options: BenchOptions & { r
     systems.push(kafkaNodes(bench))
   }
   if (systems.length === 0) throw new UsageError(`--without ${without} leaves no system for the drill`)
+  // While thousands of clients connect, major garbage collections would take a third of this process's CPU time.
+  setFlagsFromString('--heap-growing-percent=300')
   const runs: DrillRun[] = []
   for (const shape of options.partitions.map(shapeOf)) {
     for (const system of systems) {

@@ -14,18 +14,20 @@ export interface Audit {
 
 export const VALUE_BYTES = 200
 
+const builder = new BatchBuilder({ bytesMax: Number.POSITIVE_INFINITY })
+const numberedValue = Buffer.alloc(VALUE_BYTES)
+
 /** Returns a batch of an idempotent producer. Each value begins with the record's sequence number. */
 export function numberedBatch(
   fields: { readonly producerId: number; readonly producerEpoch: number; readonly baseSequence: number },
   { count, timestampMs }: { readonly count: number; readonly timestampMs: number },
 ): Buffer {
-  const builder = new BatchBuilder({ bytesMax: Number.POSITIVE_INFINITY })
-  const value = Buffer.alloc(VALUE_BYTES)
+  builder.reset()
   for (let index = 0; index < count; index++) {
-    value.writeUInt32BE(fields.baseSequence + index)
-    builder.append({ timestampMs, key: null, value })
+    numberedValue.writeUInt32BE(fields.baseSequence + index)
+    builder.append({ timestampMs, key: null, value: numberedValue })
   }
-  return builder.build(fields)
+  return Buffer.from(builder.build(fields))
 }
 
 export class Ledger {
