@@ -1,7 +1,7 @@
 /** For tests of fetches: the handler on one real partition, with a response budget that the test can inspect. */
 
 import assert from 'node:assert/strict'
-import { ByteBudget } from '@ottla/base'
+import { ByteBudget, seededRandom } from '@ottla/base'
 import type { FileSender } from '@ottla/base/sending'
 import type { BrokerConfig } from '@ottla/config'
 import {
@@ -145,7 +145,7 @@ export class FetchFixture {
       quotas: new ClientQuotas({ windows: () => ({ windows: 11, windowMs: 1000 }) }),
       fetchSessions: new FetchSessions({
         clock: time,
-        random: { below: () => 5, float: () => 0, bytes: Buffer.alloc },
+        random: seededRandom('sessions'),
         slotsMax: 5,
         clusterPartitions: () => 0,
       }),

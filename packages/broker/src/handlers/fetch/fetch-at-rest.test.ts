@@ -95,6 +95,20 @@ test('a follower’s fetches skip a partition that waits for a slower follower, 
   assert.equal((await fetch())!.highWatermark, 1)
 })
 
+test('the high watermark waits for a joining follower, however long another follower’s ISR change is pending', async () => {
+  const image = { ...LEADER, replicas: [1, 2, 3], isr: [1] }
+  const fixture = await FetchFixture.open({ image, brokers: [1, 2, 3].map((id) => broker(id)) })
+  await fixture.append(10)
+  const [second, third] = [await atRest(fixture, FOLLOWER), await atRest(fixture, { ...FOLLOWER, follower: 3 })]
+  for (const _ of [1, 2]) {
+    await fixture.log.time.run(LAG_MAX_MS)
+    await third.fetch()
+  }
+  await fixture.append(10)
+  await second.fetch({ namesNone: false, offset: 2 })
+  assert.deepEqual([fixture.partition.highWatermark, fixture.proposed], [1, [[1, 2]]])
+})
+
 test('a follower fetch that acknowledges new records reads the partition once, and then waits', async () => {
   const fixture = await FetchFixture.open({ image: REPLICATED })
   const { next, fetch } = await atRest(fixture, FOLLOWER)

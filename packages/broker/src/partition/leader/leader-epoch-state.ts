@@ -167,6 +167,11 @@ export class LeaderEpochState {
     return this.#set.replicas.length === 1
   }
 
+  /** Whether the replica is in the ISR, or in the pending proposal. */
+  isInMaximalIsr(replicaId: number): boolean {
+    return this.#set.isr.includes(replicaId) || this.#proposal?.isr.some(({ id }) => id === replicaId) === true
+  }
+
   get isAnyOutOfSync(): boolean {
     return this.#set.isr.length < this.#set.replicas.length
   }

@@ -241,17 +241,17 @@ test('the high watermark waits for a follower that has caught up, and is checked
   assert.deepEqual(role.unresponsiveFollowers, [], 'nothing is uncommitted')
 })
 
-test('a follower is idle if it has caught up, and is in the ISR or cannot be proposed for it', async () => {
-  const { role, fetch, publish } = await leading({ replicas: [1, 2, 3, 4], isr: [1, 2, 3] })
-  const idle = (isFenced = false) => [2, 3, 4].filter((id) => role.isFollowerIdle(id, { isFenced }))
+test('a follower is idle if it has caught up, and is in the ISR, proposed for it, or fenced', async () => {
+  const { role, fetch, publish } = await leading({ replicas: [1, 2, 3, 4, 5], isr: [1, 2, 3] })
+  const idle = (isFenced = false) => [2, 3, 4, 5].filter((id) => role.isFollowerIdle(id, { isFenced }))
   fetch(2, 10)
   fetch(3, 9)
   assert.deepEqual(idle(), [2])
-  for (const id of [3, 4]) fetch(id, 10)
+  for (const id of [3, 4, 5]) fetch(id, 10)
   assert.deepEqual([idle(), role.hasProposal], [[2, 3, 4], true])
   publish({})
   assert.deepEqual([idle(), role.hasProposal], [[2, 3], false])
-  assert.deepEqual(idle(true), [2, 3, 4])
+  assert.deepEqual(idle(true), [2, 3, 4, 5])
   publish({ leaderEpoch: 5 })
   assert.deepEqual(idle(), [])
 })

@@ -371,12 +371,12 @@ export class LeaderRole {
   }
 
   /**
-   * Whether a further fetch can change nothing: the follower is caught up, and it is in the ISR or cannot be proposed for it now. Its fetch
+   * Whether a further fetch can change nothing: the follower is caught up, and it is in the ISR, proposed for it, or fenced. Its fetch
    * session is notified when the high watermark advances, and when a proposal is accepted or rejected.
    */
   isFollowerIdle(replicaId: number, { isFenced }: { readonly isFenced: boolean }): boolean {
     if (this.#epochState.syncedOffsetOf(replicaId) !== this.#log.logEndOffset) return false
-    return isFenced || this.hasProposal || this.#epochState.isr.includes(replicaId)
+    return isFenced || this.#epochState.isInMaximalIsr(replicaId)
   }
 
   /** Whether the follower has all committed records, or will be in sync after one more fetch. */
