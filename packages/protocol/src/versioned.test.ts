@@ -34,3 +34,18 @@ test('a negative or missing version is rejected', () => {
   assert.throws(() => decodeVersioned(ConsumerProtocolSubscription, Buffer.alloc(1)), DecodeError)
   assert.throws(() => keyTypeOf(Buffer.alloc(0)), DecodeError)
 })
+
+test('a result stays intact through later messages, also large and invalid ones', () => {
+  const values = [1, 100, 70_000, 9_000, 9_000, 2].map((bytes, i) => ({
+    ...subscription,
+    userData: Buffer.alloc(bytes, i),
+  }))
+  const encoded = values.map((value) => {
+    assert.throws(() => encodeVersioned(ConsumerProtocolSubscription, 3, { ...value, generationId: 0.5 }))
+    return encodeVersioned(ConsumerProtocolSubscription, 3, value)
+  })
+  assert.deepEqual(
+    encoded.map((bytes) => decodeVersioned(ConsumerProtocolSubscription, bytes, { newer: 'rejected' })),
+    values,
+  )
+})

@@ -14,7 +14,7 @@ import type { Input, Output, Table } from './types.ts'
 import { DecodeError } from './wire.ts'
 import { Writer } from './writer.ts'
 
-/** The results share its buffers, as those of `Buffer.from` do. A buffer for each would cost a commit two allocations for each partition. */
+/** The results are views of its buffers. A buffer for each would cost a commit two allocations for each partition. */
 const writer = new Writer(0)
 
 export function encodeVersioned<T extends Table>(message: DataMessage<T>, version: number, value: Input<T>): Buffer {

@@ -48,7 +48,9 @@ function bytesOf(userData: Buffer | string | null | undefined): Buffer | null {
   return userData === null ? null : Buffer.from(userData ?? '')
 }
 
-function withVersion(bytes: Buffer, version: number): Buffer {
+/** The program gets a copy, because encoded messages share their memory. */
+function withVersion(encoded: Buffer, version: number): Buffer {
+  const bytes = Buffer.alloc(encoded.length, encoded)
   bytes.writeInt16BE(version, 0)
   return bytes
 }
