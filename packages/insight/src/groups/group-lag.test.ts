@@ -62,29 +62,6 @@ test('a group with an unresponsive coordinator is not reported as caught up', as
   )
 })
 
-test('groups share their requests for end offsets, but not the failure of a partition', async (t) => {
-  await using opened = await open()
-  const { client } = opened
-  const commits = { a: [at(0, 5)], b: [at(0, 5)], c: [at(1, 5)], d: [at(0, 5), at(1, 5)] }
-  for (const [name, offsets] of Object.entries(commits)) await alterGroupOffsets(client, name, { offsets })
-  const connection = await client.connections.to(client.metadata.controllerId, 'main')
-  const request = connection.request.bind(connection)
-  const asked: number[][] = []
-  let failing = -1
-  t.mock.method(connection, 'request', async (api, value, options) => {
-    if (api.name === 'ListOffsets') {
-      asked.push(value.topics[0].partitions.map(({ partitionIndex }) => partitionIndex))
-      if (asked.at(-1)!.includes(failing)) throw new Error('planted')
-    }
-    return await request(api, value, options)
-  })
-  const lags = async () => (await summaries({ client, memory: new ClusterMemory() })).map(({ lag }) => lag)
-  assert.deepEqual(await lags(), [0, 0, 0, 0])
-  assert.deepEqual(asked, [[0, 1]])
-  failing = 1
-  assert.deepEqual(await lags(), [0, 0, null, null])
-})
-
 test('only a group with an old waiting record costs a read of its commits', async (t) => {
   await using opened = await open()
   const { client } = opened

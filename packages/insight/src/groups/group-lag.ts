@@ -1,11 +1,11 @@
 /** Computes the lag of groups in records and in seconds, with a health status for each partition. */
-import { systemClock, withTimeout } from '@ottla/base/time'
+import { systemClock } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
-import { type GroupOffset as CommittedOffset, type GroupPosition, groupPositions, withLags } from '@ottla/client/admin'
+import type { GroupOffset as CommittedOffset } from '@ottla/client/admin'
 import type { KnownPermissions } from '../access/known-permissions.ts'
-import { inParallel } from '../in-parallel.ts'
 import type { UnknownReason } from '../views.ts'
 import { type CommitHistory, type GroupCommits, RECENT_COMMITS } from './commit-history.ts'
+import { offsetsOfGroups } from './offsets-of-groups.ts'
 import type { PastEnds } from './past-ends.ts'
 import type { RecordTime, RecordTimes } from './record-times.ts'
 import { hasJustArrived, type PartitionProgress, verdictOf } from './verdict.ts'
@@ -65,7 +65,8 @@ export async function groupLags(
   access: GroupAccess,
   groups: readonly LagQuery[],
 ): Promise<ReadonlyMap<string, readonly PartitionLag[] | Error>> {
-  const committed = (await offsetsOf(access.client, groups)).map((offsets, i) => {
+  const names = groups.map(({ name }) => name)
+  const committed = (await offsetsOfGroups(access.client, names, { timeoutMs: GROUP_MS_MAX })).map((offsets, i) => {
     if (offsets instanceof Error) return offsets
     const { name, hasMembers, commits } = groups[i]!
     return offsets.map((row) => ({ ...row, lag: signedLag(row), group: name, hasMembers, commits }))
@@ -80,31 +81,6 @@ export async function groupLags(
       return [name, result instanceof Error ? result : (byGroup.get(name) ?? [])]
     }),
   )
-}
-
-/**
- * A leader confirms its leadership for each request for end offsets, so the groups share these requests. After a failure, each group asks
- * alone, so that only those of the affected partitions fail.
- */
-async function offsetsOf(client: Client, groups: readonly LagQuery[]): Promise<(CommittedOffset[] | Error)[]> {
-  const options = { timeoutMs: GROUP_MS_MAX }
-  const asResult = (error: Error): Error => error
-  const found = await inParallel(groups, ({ name }) => groupPositions(client, name, options).catch(asResult))
-  const positions = found.map((one) => (one instanceof Error ? [] : one))
-  const offsets =
-    (await sharedLags(client, positions)) ??
-    (await inParallel(positions, (one) => withLags(client, [one], options).then(([rows]) => rows!, asResult)))
-  return found.map((one, i) => (one instanceof Error ? one : offsets[i]!))
-}
-
-/** Returns null after a failure. It does not retry, because the groups' own requests do. */
-async function sharedLags(client: Client, positions: readonly GroupPosition[][]): Promise<CommittedOffset[][] | null> {
-  const attempt = async (): Promise<CommittedOffset[][]> => {
-    await client.metadata.findAll([...new Set(positions.flat().map(({ topic }) => topic))])
-    return await withLags(client, positions, { timeoutMs: 0 })
-  }
-  const { timers } = client.ports
-  return await withTimeout(attempt, { timers, timeoutMs: GROUP_MS_MAX, onTimeout: () => null }).catch(() => null)
 }
 
 /** Splits the groups into chunks, combining the rows of small groups. Processing all groups at once would block other requests. */
