@@ -40,7 +40,7 @@ const ROW_WARM_UP_SHARE = 1 / 4
 const COUNT_MAX = 1000
 
 export const USAGE = `Usage: npm run bench -- [OPTIONS] [--list | --install | --soak | --drill | --draw | --page | --modules]
-  --only REGEX     the rows whose names match (default: those of results.md)
+  --only REGEX     the rows whose names match (default: those of results.md); with --page, the tables
   --without REGEX  leaves out the contenders whose names match, such as kafka
   --rounds N       how often each contender runs a row (default ${ROUNDS}; at most 3 for slow rows)
   --point-rounds N the same for the rates that are only points of the picture (default: as --rounds)

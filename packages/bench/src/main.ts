@@ -50,7 +50,7 @@ async function run(options: BenchOptions): Promise<number> {
     progress,
     noteWarmUp: (name, warmed) => Object.assign(results.warmUps, { [name]: warmed }),
   })
-  if (action === 'page') return writePages(results, allRows(field))
+  if (action === 'page') return writePages(results, allRows(field), options.only)
   chooseRuntimes()
   if (action === 'soak') return await soak(field, { ...options, results })
   if (action === 'drill') return await drill(field, { ...options, results })
@@ -163,12 +163,12 @@ function writePictures(results: Results, prefix: string): number {
   return count
 }
 
-function writePages(results: Results, rows: readonly Row[]): number {
+function writePages(results: Results, rows: readonly Row[], only: RegExp | null): number {
   if (results.isQuick) throw new UsageError('The samples of --quick are too short to quote')
-  writePictures(results, join(REPOSITORY, 'packages/bench/'))
+  if (only === null) writePictures(results, join(REPOSITORY, 'packages/bench/'))
   for (const page of PAGES) {
     const path = join(REPOSITORY, page)
-    const { text, unchanged } = fillPage(readFileSync(path, 'utf8'), { results, rows })
+    const { text, unchanged } = fillPage(readFileSync(path, 'utf8'), { results, rows, only })
     writeFileSync(path, text)
     print(unchanged.length === 0 ? page : `${page}, except these tables, which lack samples: ${unchanged.join(', ')}`)
   }

@@ -53,6 +53,16 @@ test('the samples of a drill alone do not change the machine that results.md nam
   assert.equal(fillPage(page, { results, rows }).text, page)
 })
 
+test('the comparison with the last release can be written alone, and needs that release’s samples of each row', () => {
+  const results = completeResults()
+  const text = '<!-- bench setup -->\nold\n<!-- end -->\n<!-- bench release -->\n<!-- end -->\n'
+  const fill = () => fillPage(text, { results, rows, only: /^release$/ })
+  assert.match(fill().text, /\nold\n[\s\S]*Some CPU[\s\S]*\| read: TLS backlog, 1 reader \| MB\/s \| 1.5 \| 0.01 /)
+  assert.doesNotMatch(fill().text, /Kafka/)
+  results.rows['read: TLS backlog, 1 reader']!.find(({ name }) => name === RELEASE)!.samples.length = 0
+  assert.deepEqual(fill(), { text, unchanged: ['release'] })
+})
+
 test('results.md begins with five conclusions', () => {
   const [, first] = page.split(/^## /m)
   assert.equal(first!.match(/^\d\. /gm)?.length, 5)

@@ -5,7 +5,7 @@
 import { figureOf } from '../comparison.ts'
 import { drillText } from '../drill/report.ts'
 import type { Results } from '../results.ts'
-import { groupOf, KAFKA, OTTLA, type Row } from '../row.ts'
+import { groupOf, KAFKA, OTTLA, RELEASE, type Row } from '../row.ts'
 import { soakSummary } from '../soak/soak.ts'
 import { comparisonTable, markdownTable, numberText, ratioText } from '../tables.ts'
 import { PICTURES } from './pictures.ts'
@@ -26,6 +26,8 @@ const PICTURE_TEXT = 'Latency against throughput, for Ottla and Kafka'
 const BLOCK = /^(<!-- bench (\S+) -->\n)[\s\S]*?^(?=<!-- end -->$)/gm
 const PRODUCER_TEST = 'replicated: producer test, 1 KB'
 const STARTUP = 'footprint: startup'
+/** The groups that the page compares with the last release. */
+const RELEASE_GROUPS = ['write', 'read', 'latency', 'replicated']
 
 /** The lines of the READMEs' table: row, metric, unit, and the label in English and in Chinese. */
 const SUMMARY = [
@@ -49,13 +51,14 @@ const SUMMARY = [
   [STARTUP, 'idle MB', 'MB', "an idle broker's memory", '单个 broker 空闲时的内存'],
 ] as const
 
-/** Returns the page with its blocks replaced, and the names of the blocks that stay as they are. */
+/** Returns the page with its blocks replaced, and the names of the blocks that lack samples. `only` selects blocks by name. */
 export function fillPage(
   page: string,
-  { results, rows }: { results: Results; rows: readonly PageRow[] },
+  { results, rows, only = null }: { results: Results; rows: readonly PageRow[]; only?: RegExp | null },
 ): { text: string; unchanged: string[] } {
   const unchanged: string[] = []
   const text = page.replaceAll(BLOCK, (block, marker: string, name: string) => {
+    if (only?.test(name) === false) return block
     const content = contentOf(name, { results, rows })
     if (content === null) unchanged.push(name)
     return content === null ? block : `${marker}\n${content}\n`
@@ -70,6 +73,7 @@ function contentOf(name: string, { results, rows }: { results: Results; rows: re
   if (name === 'soak') return results.soak ? `![Latency over time](soak.svg)\n\n${soakSummary(results.soak)}\n` : null
   if (name === 'drill')
     return results.drills ? `${setupList({ ...results, warmUps: {} })}\n${drillText(results.drills)}` : null
+  if (name === 'release') return releaseTable(results, rows)
   if (Object.hasOwn(SIZING_BLOCKS, name)) return SIZING_BLOCKS[name]!(results)
   const own = rows.filter((row) => row.shown !== undefined && groupOf(row) === name)
   if (own.length === 0) throw new Error(`Cannot fill the block "${name}": no group has this name`)
@@ -77,10 +81,25 @@ function contentOf(name: string, { results, rows }: { results: Results; rows: re
   return comparisonTable(
     own.map((row) => ({
       workload: row.name.slice(name.length + 2),
-      entries: results.rows[row.name]!,
+      entries: results.rows[row.name]!.filter((entry) => entry.name !== RELEASE),
       metrics: row.shown,
     })),
   )
+}
+
+/** Has the first metric of each row. It names its own machine, because it needs no Kafka, and is measured more often than the rest. */
+function releaseTable(results: Results, rows: readonly PageRow[]): string | null {
+  const isCompared = (name: string): boolean => name === OTTLA || name === RELEASE
+  const lines = rows
+    .filter((row) => row.shown !== undefined && RELEASE_GROUPS.includes(groupOf(row)))
+    .map((row) => ({
+      workload: row.name,
+      entries: (results.rows[row.name] ?? []).filter(({ name, samples }) => isCompared(name) && samples.length > 0),
+      metrics: row.shown!.slice(0, 1),
+    }))
+  if (lines.some(({ entries }) => entries.length < 2)) return null
+  const versions = Object.fromEntries(Object.entries(results.versions).filter(([name]) => isCompared(name)))
+  return `${setupList({ ...results, versions, warmUps: {} })}\n${comparisonTable(lines)}`
 }
 
 function setupList({ machine, versions, warmUps }: Results): string {
