@@ -19,9 +19,10 @@ const BRANCH_ONE_IN = 3
 const LOW_LIMITS_ONE_IN = 3
 /**
  * The simulated network has no send buffer, so a response gets one piece through in each network delay. With smaller pieces than these, a
- * follower cannot keep up with the 500 KB/s of the stopped readers' topic.
+ * follower cannot keep up with the 500 KB/s of the stopped readers' topic, nor a far follower with a busy producer.
  */
 const LARGE_PIECE_BYTES = [30_000, 70_000]
+const LARGE_PIECE_FEATURES = ['load:stopped-readers', 'far-broker']
 /** The possible values of N, where an enabled branch is taken with probability 1/N. */
 const TAKEN_ONE_IN = [2, 4, 16] as const
 
@@ -83,7 +84,8 @@ export class ClusterProbes {
 
   #knob(name: KnobName): number | undefined {
     if (this.#knobs.has(name)) return this.#knobs.get(name)
-    const needsLargePieces = name === 'limit.piece-bytes' && this.#trial.features.has('load:stopped-readers')
+    const needsLargePieces =
+      name === 'limit.piece-bytes' && LARGE_PIECE_FEATURES.some((one) => this.#trial.features.has(one))
     const values = needsLargePieces ? LARGE_PIECE_BYTES : PROBE_TABLES.flatMap(({ knobs }) => knobs[name] ?? [])
     const isVaried = !name.startsWith('limit.') || this.#trial.has('low-limits', LOW_LIMITS_ONE_IN)
     const value = isVaried ? this.#trial.pick<number | undefined>(`knob:${name}`, [undefined, ...values]) : undefined
