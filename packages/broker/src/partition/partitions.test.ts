@@ -220,6 +220,17 @@ test('after a power failure, a recreated topic does not inherit the records of t
   }
 })
 
+test('a recovery reads the files itself if their prefetch hangs', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T' }])
+  await one.append(one.find('T'), { count: 5 })
+  one.disk.killProcess()
+  const prefetched: string[] = []
+  Object.assign(one.disk, { prefetch: (path: string) => new Promise(() => prefetched.push(path)) })
+  await one.time.until(one.open([{ id: 'T' }]))
+  assert.deepEqual([prefetched, one.find('T').logEndOffset], [['/data/t-0/partition.metadata'], 5])
+})
+
 test('retries the failed rename of a deleted topic’s directory when the topic is recreated', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])

@@ -82,6 +82,9 @@ test('a follower’s fetches skip a partition while its ISR change is pending, a
 
 test('a follower’s fetches skip a partition that waits for a slower follower, until it is committed', async () => {
   const fixture = await FetchFixture.open({ image: { ...LEADER, replicas: [1, 2, 3], isr: [1, 2, 3] } })
+  const role = fixture.partition.leaderRole!
+  const third = { replicaId: 3, brokerEpoch: 3, logStartOffset: 0 }
+  role.observeFollower({ ...third, fetchOffset: 0 })
   await fixture.append(10)
   const { fetch } = await atRest(fixture, FOLLOWER)
   fixture.checks = 0
@@ -89,9 +92,8 @@ test('a follower’s fetches skip a partition that waits for a slower follower, 
     await fixture.log.time.run(500)
     await fetch()
   }
-  const role = fixture.partition.leaderRole!
   assert.deepEqual([fixture.checks, role.unresponsiveFollowers], [0, [3]])
-  role.observeFollower({ replicaId: 3, brokerEpoch: 3, fetchOffset: 1, logStartOffset: 0 })
+  role.observeFollower({ ...third, fetchOffset: 1 })
   assert.equal((await fetch())!.highWatermark, 1)
 })
 
