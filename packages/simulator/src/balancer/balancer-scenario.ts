@@ -19,6 +19,8 @@ const PARTITIONS = [0, 1, 2, 3].map((partition) => ({ topic: BALANCED, partition
 const SPEED = 10
 /** A broker that has lost the store serves its old metadata until its session of 3 s has ended, and for 2 s more. */
 const NOTICE_MS = 6_000
+/** After the faults, a move must end by the recovery deadline, even if it fills an empty broker with about 600 KB. */
+const CALM_BYTES_PER_SECOND_MIN = 100_000
 /** A balancer is at rest if it has been idle for longer than the interval between its plans. */
 const REST_MS = 4_000
 const RESTART_PAUSE_MS_MAX = 12_000
@@ -74,8 +76,10 @@ class Balancing implements Workload {
       excludedTopics: [EXCLUDED],
       excludedBrokers: trial.has('excluded-broker', 6) ? [2] : [],
     }
+    const calmSettings = { ...settings, bytesPerSecond: Math.max(settings.bytesPerSecond, CALM_BYTES_PER_SECOND_MIN) }
+    const current = () => (this.#isCalm ? calmSettings : settings)
     this.#checker = checker
-    this.#balancers = new Balancers(cluster, { checker, settings: () => settings, speed: SPEED, log })
+    this.#balancers = new Balancers(cluster, { checker, settings: current, speed: SPEED, log })
     this.#kills.push(this.#balancers.start())
     if (trial.has('balancer-restarts')) void this.#restartBalancers()
   }
