@@ -3,7 +3,7 @@
  *
  * A turn of the loop has two phases, and each may use `BUDGET_MS`. While the loop reads its input, work runs at once, unless its class
  * has a queue or the budget is spent. At the end of the turn, the queues run in the order of their classes, and share the budget equally.
- * The classes that started requests wait for get more: replication at least half of a budget, and writes a whole one.
+ * Requests in flight wait for replication and writes, so replication gets at least half of a budget, and writes a whole one.
  *
  * Invariant: every class with a queue runs at least one step in every turn, and starts no further step after its share.
  * The callers bound the queues: a connection, a log, a segment or a job has one entry at a time.
