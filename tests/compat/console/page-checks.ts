@@ -10,7 +10,7 @@ import axe from 'axe-core'
 import type { Locator, Page } from 'playwright-core'
 import { waitUntil } from '../../support/wait-until.ts'
 import type { OperatedCluster } from './operated-cluster.ts'
-import { goTo } from './secured-console.ts'
+import { dialogOf, goTo } from './secured-console.ts'
 import { fakeLagHistory, fillViews, show, VIEWS } from './views.ts'
 
 const VARIANTS = [
@@ -64,6 +64,25 @@ export function pageChecks(started: () => OperatedCluster, { isExhaustive }: { i
           }
         }
         assert.deepEqual(problems, [])
+        await page.context().close()
+      })
+    }
+
+    for (const [by, close] of [
+      ['Escape', `document.querySelector('dialog').requestClose()`],
+      ['its close button', `document.querySelector('dialog > header button').click()`],
+    ]) {
+      test(`reopens a dialog that ${by} has closed within the same frame`, async () => {
+        const { console, origins } = started()
+        const page = await console.open('admin', `${origins[0]}/topics`)
+        await (await dialogOf(page, 'New topic')).waitFor()
+        // The page renders in a microtask, so the browser draws no frame before the click.
+        await page.evaluate(`new Promise((resolve) => {
+          document.querySelector('dialog').addEventListener('close', () => resolve())
+          ${close}
+          queueMicrotask(() => document.activeElement.click())
+        })`)
+        assert.equal(await page.getByRole('dialog').count(), 1)
         await page.context().close()
       })
     }
@@ -179,7 +198,6 @@ async function dialogProblems(
   await page.keyboard.press('Enter')
   await dialog.locator(':focus').waitFor()
   await page.keyboard.press('Escape')
-  // A closed dialog has no role, but is removed only after its close event.
   await page.locator('dialog').waitFor({ state: 'detached' })
   await waitUntil('the focus to return after Escape', hasFocus)
   return problems

@@ -219,16 +219,23 @@ export function Dialog(props: {
         if (document.activeElement === document.body) document.getElementById('content')?.focus({ preventScroll: true })
       })
   }, [])
+  // Chromium delays the close event until the next frame, when the user may have opened another dialog. So the page acts on the cancel
+  // event. It needs the close event only where a browser skips that one.
+  const close = (): void => {
+    if (element.current === null) return
+    element.current.close()
+    props.onClose()
+  }
   return h(
     'dialog',
-    { ref: element, 'aria-labelledby': id, onClose: props.onClose },
+    { ref: element, 'aria-labelledby': id, onCancel: close, onClose: close },
     h(
       'header',
       null,
       h('h2', { id }, props.title),
       h(
         'button',
-        { type: 'button', class: 'quiet only-icon', onClick: () => element.current?.close() },
+        { type: 'button', class: 'quiet only-icon', onClick: close },
         h(Icon, { name: 'close', label: t.close }),
       ),
     ),
