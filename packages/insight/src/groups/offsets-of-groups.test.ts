@@ -80,6 +80,23 @@ test('a partition that fails, or does not respond, fails only the groups that re
   }
 })
 
+test('the end offsets of a slow leader are used when they arrive', async (t) => {
+  const time = new FakeTime()
+  let requests = 0
+  const { lags, append } = await open(t, async ({ listed, signal }, send) => {
+    if (listed.length === 0) return await send()
+    // A repeated request sees a later end offset than the first.
+    if (++requests > 1) return await append(0).then(send)
+    const response = await send()
+    time.advance(5_500)
+    signal?.throwIfAborted()
+    return response
+  })
+  const found = await lags(time)
+  t.todo('A slow leader delays the lag of groups by five more seconds')
+  assert.deepEqual(found, ['0', '0', '0', '0,0'])
+})
+
 test('records that arrive while one coordinator is slow are no lag of the other groups', async (t) => {
   const listedFirst = Promise.withResolvers<void>()
   const { lags, append, timers } = await open(t, async ({ api, value, listed }, send) => {
