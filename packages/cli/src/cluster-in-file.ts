@@ -27,8 +27,7 @@ const REMEDY = 'Set bootstrap.servers=HOST:PORT in a properties file, or choose 
 export function checkClusterInFile({ path, values }: PropertiesFile, areSame: (a: string, b: string) => boolean): void {
   const { entries } = values
   const [first, ...others] = entries.filter(({ key, value }) => ADDRESS_SETTINGS.includes(key) && value !== '')
-  const isFirst = (value: string): boolean => first !== undefined && areSame(first.value, value)
-  const second = others.find(({ value }) => !isFirst(value))
+  const second = others.find(({ value }) => !areSame(first!.value, value))
   if (second !== undefined)
     throw new UsageError(
       `Lines ${first!.line} and ${second.line} of ${path} name different clusters. Remove one of them, or choose the cluster with --bootstrap`,
@@ -38,12 +37,12 @@ export function checkClusterInFile({ path, values }: PropertiesFile, areSame: (a
     const { key, line } = entries.findLast((entry) => ADDRESS_SETTINGS.includes(entry.key))!
     throw new UsageError(`${key} in line ${line} of ${path} is empty. ${REMEDY}`)
   }
+  if (first !== undefined) return
   for (const { key, value, line } of entries) {
     if (ADDRESS_SETTINGS.includes(key)) continue
     // In a shell's file, the name follows the word `export`.
     const name = key === 'export' ? value.split('=')[0]! : key
-    const isOnlyAddress = first === undefined && MAY_NAME_CLUSTER.test(name) && ADDRESS.test(value)
-    if (isOnlyAddress || (NAMES_CLUSTER.test(name) && !isFirst(value)))
+    if (NAMES_CLUSTER.test(name) || (MAY_NAME_CLUSTER.test(name) && ADDRESS.test(value)))
       throw new UsageError(
         `Line ${line} of ${path} may name a cluster, but ${printable(name.slice(0, NAME_LENGTH_MAX))} is not a client setting. ${REMEDY}`,
       )

@@ -33,6 +33,9 @@ test("a command connects to the file's bootstrap.servers unless -b is given", as
     ['spring.kafka.bootstrap-servers=file:1', 'topic list -b given:1', undefined, 'given:1'],
     ['bootstrap.servers=\nmetadata.broker.list=\nbootstrap.servers=file:1', 'topic list', undefined, 'file:1'],
     ['broker.address.family=v4\nschema.registry.url=http://kafka:8081', 'topic list', 'other:1', 'other:1'],
+    ['spring.cloud.bootstrap.enabled=false\nbootstrap.servers=file:1', 'topic list', undefined, 'file:1'],
+    [`bootstrap.servers=file:1\nspring.kafka.bootstrap-servers=\${bootstrap.servers}`, 'cluster', 'file:1', 'file:1'],
+    ['bootstrap.servers=file:1\nconsumer.bootstrap.servers=other:1', 'topic list', undefined, 'file:1'],
     ['client.id=a', 'topic list', undefined, '127.0.0.1:9092'],
   ] as const) {
     const { err } = await withFile(text, line, variable)
@@ -49,7 +52,6 @@ test('a file that may name a cluster in a way that is not understood is rejected
     ['client.id=a\nexport KAFKA_BROKERS=file:1', /Line 2 of .* KAFKA_BROKERS is not/],
     ['kafka:\n  acks: all\n  brokers:\n    - file:1', /Line 3 of/],
     ['client.id=a\nbootstrap.server=file:1', /Line 2 of/],
-    ['bootstrap.servers=file:1\nconsumer.bootstrap.servers=other:1', /Line 2 of/],
     ['client.id=a\r\nbootstrap.servers=\r\n', /bootstrap.servers in line 2 of \/home\/a is empty/],
     ['[a]\nbootstrap.servers=file:1\n[b]\nbootstrap.servers=other:1', /Lines 2 and 4 of .* different clusters/],
     ['metadata.broker.list=file:1\nbootstrap.servers=other:1', /Lines 1 and 2 of/],
