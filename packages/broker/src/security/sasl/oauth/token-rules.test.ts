@@ -94,13 +94,14 @@ test('a token needs one of the accepted values in each required claim', () => {
 test('an ID token for the console must have been issued to it, and access tokens of other clients are accepted', () => {
   const rules = { audiences: ['console', 'kafka'], consoleId: 'console' }
   const foreign = { aud: 'console', azp: 'job' }
-  for (const claims of [foreign, { ...foreign, aud: ['console', 'job'] }, { ...foreign, azp: 7 }])
+  for (const claims of [foreign, { ...foreign, aud: ['console'] }, { ...foreign, azp: 7 }])
     assert.throws(() => check(claims, rules), /is an ID token for the console that was issued to/)
   const accepted = [
     { azp: 'console' },
     { azp: undefined },
     { aud: 'kafka' },
     { aud: ['console', 'kafka'] },
+    { aud: ['console', 'job'] },
     { scope: 'a' },
     { azpacr: '1' },
   ]

@@ -76,14 +76,14 @@ function checkAudience(aud: unknown, { audiences: expected, allowsAnyAudience }:
 
 /**
  * An ID token for the console must have been issued to the console (OpenID Connect Core, 3.1.3.7). Its audience proves nothing, because
- * Google lets any service account choose one. Access tokens have the `azp` of their caller. A required `azp` replaces this rule.
+ * Google lets any service account choose one. Access tokens have the `azp` of their caller, and so have the tokens with several audiences
+ * that Dex issues to a trusted peer. A required `azp` replaces this rule.
  */
-function checkAuthorizedParty(claims: Claims, { consoleId, audiences, required, scopeClaim }: TokenRules): void {
+function checkAuthorizedParty(claims: Claims, { consoleId, required, scopeClaim }: TokenRules): void {
   const azp = claims['azp'] ?? consoleId
   if (consoleId === undefined || azp === consoleId || required?.has('azp')) return
   const named: readonly unknown[] = [claims['aud']].flat()
-  const isOnlyForConsole =
-    named.includes(consoleId) && !audiences.some((one) => one !== consoleId && named.includes(one))
+  const isOnlyForConsole = named.includes(consoleId) && named.every((one) => one === consoleId)
   const isAccessToken = [scopeClaim, ...OF_ACCESS_TOKENS].some((name) => claims[name] !== undefined)
   if (!isOnlyForConsole || isAccessToken) return
   throw wrong(
