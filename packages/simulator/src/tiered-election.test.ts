@@ -141,6 +141,14 @@ async function idempotentSender(
   }
 }
 
+/** The last rejection of the first batch comes so shortly before broker 2 recovers that the second batch can still be in flight. */
+async function retryUntilRecovered(w: Fixture, send: (sequence: number) => Promise<string>): Promise<void> {
+  while (w.held(2).appendError !== null) {
+    assert.equal(await send(0), 'NOT_LEADER_OR_FOLLOWER')
+    await w.cluster.time.run(2_000)
+  }
+}
+
 test('preserves batch order if a new producer’s first batch is rejected during an outage', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
@@ -150,7 +158,7 @@ test('preserves batch order if a new producer’s first batch is rejected during
   const send = await idempotentSender(w, 2)
   assert.equal(await send(0), 'NOT_LEADER_OR_FOLLOWER')
   cluster.objects.isDown = false
-  await cluster.time.untilTrue(() => w.held(2).appendError === null)
+  await retryUntilRecovered(w, send)
   assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
   assert.deepEqual(await w.read(), ['0', '1'])
 })
@@ -199,7 +207,7 @@ test('preserves batch order if the first batch is rejected before transaction ve
   const send = await idempotentSender(w, 2, { transactionalId, producerId, producerEpoch })
   assert.equal(await send(0), 'NOT_LEADER_OR_FOLLOWER')
   cluster.objects.isDown = false
-  await time.untilTrue(() => w.held(2).appendError === null)
+  await retryUntilRecovered(w, send)
   assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
 })
 

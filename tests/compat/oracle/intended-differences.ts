@@ -30,14 +30,6 @@ const MORE_DETAIL: readonly IntendedDifference[] = [
   { api: 'Fetch', scenario: /replica that is none/, path: /nodeEndpoints$/ },
 ].map((intended) => ({ reason: 'Error messages have more detail', ...intended }))
 
-const FIRST_BATCH: IntendedDifference = {
-  reason: 'The first batches of an idempotent producer',
-  api: 'Produce',
-  scenario: /^an unknown producer begins anywhere in an empty log/,
-  path: /^step 1: .*(errorCode|baseOffset)$/,
-  ottla: ['NOT_ENOUGH_REPLICAS', -1],
-}
-
 const NOT_SERVED: readonly IntendedDifference[] = [
   { api: 'ApiVersions', path: /(apiKeys|supportedFeatures|finalizedFeatures)\[[^\]]+\]$/, ottla: [ABSENT] },
   { api: 'Metadata', scenario: /pipelined/, path: /apiKeys\[\d+\]$/, ottla: [ABSENT] },
@@ -395,7 +387,6 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     TRANSACTIONS,
     EMPTIED_PARTITION,
     REVISIONS,
-    FIRST_BATCH,
   ],
 ].flat()
 

@@ -79,18 +79,16 @@ test('a new producer epoch begins at sequence 0, and an old epoch is fenced', as
   assert.equal(await send(1, { epoch: 1 }), 'NONE 2')
 })
 
-test('a log with records accepts any first sequence number from an unknown producer', async () => {
+test('accepts any first sequence number from an unknown producer', async () => {
   await using opened = await open()
-  const { send, client } = opened
-  await produceOne(client, batchOf())
-  assert.equal(await send(41, { epoch: 3 }), 'NONE 1')
-  assert.equal(await send(42, { epoch: 3 }), 'NONE 2')
+  const { send } = opened
+  assert.equal(await send(41, { epoch: 3 }), 'NONE 0')
+  assert.equal(await send(42, { epoch: 3 }), 'NONE 1')
 })
 
 test('sequence numbers wrap around to 0, even inside a batch, and duplicates are still detected', async () => {
   await using opened = await open()
   const { send, client } = opened
-  assert.equal(await send(SEQUENCE_MAX - 1), 'NOT_ENOUGH_REPLICAS -1', 'An empty log asks for a retry first')
   assert.equal(await send(SEQUENCE_MAX - 1), 'NONE 0')
   assert.equal(await send(SEQUENCE_MAX, { count: 3 }), 'NONE 1')
   assert.equal(await send(SEQUENCE_MAX, { count: 3 }), 'NONE 1')

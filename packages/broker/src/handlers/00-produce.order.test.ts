@@ -1,14 +1,22 @@
 /** Tests that a producer's second batch does not overtake the first, whatever has rejected the first. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
-import { BrokerFixture, batchOf, produceError } from '../testing/broker-fixture.ts'
+import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
+import { BrokerFixture, batchOf, produceError, produceRequest } from '../testing/broker-fixture.ts'
 import { ProduceFixture } from '../testing/produce-fixture.ts'
+import type { RawClient } from '../testing/raw-client.ts'
 
 const OUT_OF_ORDER = 'OUT_OF_ORDER_SEQUENCE_NUMBER'
 
 function batch(baseSequence: number, rest = {}): Buffer {
   return batchOf({ producerId: 7, producerEpoch: 0, baseSequence, ...rest })
+}
+
+async function nextError(client: RawClient): Promise<string> {
+  return errorName((await client.receive(Produce, 12))!.responses[0]!.partitionResponses[0]!.errorCode)
 }
 
 for (const version of [12, 13]) {
@@ -52,7 +60,7 @@ test('a disk that is freed again waits for the batch that its reserve has reject
     [900_000_000, 1, 0, 1],
   ]) {
     fixture.disk.capacityBytes = capacityBytes!
-    await fixture.time.run(10_000)
+    await fixture.time.run(2_000)
     for (const sequence of sequences) errors.push(await produceError(client, batch(sequence)))
   }
   assert.deepEqual(errors, ['NONE', 'KAFKA_STORAGE_ERROR', OUT_OF_ORDER, 'NONE', 'NONE'])
@@ -65,13 +73,50 @@ test('the parts of a batch that was too large are stored before the next batch',
   await produceError(client, batchOf())
   const half = { value: Buffer.alloc(600) }
   const parts = [0, 1].map((sequence) => batch(sequence, { records: [half] }))
-  const errors = []
-  for (const one of [batch(0, { records: [half, half] }), batch(2), ...parts, batch(2)])
-    errors.push(await produceError(client, one))
+  for (const one of [batch(0, { records: [half, half] }), batch(2)]) client.send(Produce, 12, produceRequest(one))
+  const errors = [await nextError(client), await nextError(client)]
+  for (const one of [...parts, batch(2)]) errors.push(await produceError(client, one))
   assert.deepEqual(errors, ['MESSAGE_TOO_LARGE', OUT_OF_ORDER, 'NONE', 'NONE', 'NONE'])
 })
 
-test('a producer continues its sequence in a recreated topic after one retry', async () => {
+test('a producer that abandons a batch that was too large continues at once', async () => {
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't', { configs: { 'max.message.bytes': '1000' } })
+  const half = { value: Buffer.alloc(600) }
+  assert.equal(await produceError(client, batch(0, { records: [half, half] })), 'MESSAGE_TOO_LARGE')
+  assert.equal(await produceError(client, batch(2)), 'NONE')
+})
+
+for (const connection of ['idle', 'busy', 'closed']) {
+  test(`a producer that abandons a batch continues in the same epoch (${connection} connection)`, async () => {
+    await using fixture = await BrokerFixture.start({ settings: { 'auto.create.topics.enable': 'false' } })
+    const [client, other] = [await fixture.connect(), await fixture.connect()]
+    assert.equal(await produceError(client, batch(0)), 'UNKNOWN_TOPIC_OR_PARTITION')
+    for (const topic of ['t', 'u']) await fixture.createTopic(other, topic)
+    if (connection === 'closed') client[Symbol.dispose]()
+    if (connection !== 'busy') await fixture.time.run(3_100)
+    else for (let count = 0; count < 150; count++) await produceError(client, batchOf(), { topic: 'u' })
+    assert.equal(await produceError(connection === 'closed' ? other : client, batch(1)), 'NONE')
+  })
+}
+
+test('a batch that a quota has delayed for a long time does not overtake the rejected one', async () => {
+  await using fixture = await BrokerFixture.start({ settings: { 'auto.create.topics.enable': 'false' } })
+  const [client, admin] = [await fixture.connect({ allowsDelay: true }), await fixture.connect()]
+  const entity = [{ entityType: 'client-id', entityName: null }]
+  const ops = [{ key: 'producer_byte_rate', value: 1000, remove: false }]
+  await admin.request(AlterClientQuotas, 1, { entries: [{ entity, ops }], validateOnly: false })
+  const startMs = fixture.time.monotonicMs()
+  const large = batch(0, { records: [{ value: Buffer.alloc(30_000) }] })
+  assert.equal(await fixture.time.until(produceError(client, large)), 'UNKNOWN_TOPIC_OR_PARTITION')
+  client.send(Produce, 12, produceRequest(batch(1)))
+  await fixture.createTopic(admin, 't')
+  assert.equal(await fixture.time.until(nextError(client)), OUT_OF_ORDER)
+  assert.ok(fixture.time.monotonicMs() - startMs > 10_000)
+})
+
+test('a producer continues its sequence in a recreated topic', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'auto.create.topics.enable': 'false' } })
   const client = await fixture.connect()
   // In a cluster, another broker may store the retry of this batch, and the next 40.
@@ -80,8 +125,8 @@ test('a producer continues its sequence in a recreated topic after one retry', a
   await client.request(DeleteTopics, 5, { topicNames: ['t'], timeoutMs: 1000 })
   await fixture.createTopic(client, 't')
   const errors = []
-  for (const sequence of [41, 41, 42]) errors.push(await produceError(client, batch(sequence)))
-  assert.deepEqual(errors, ['NOT_ENOUGH_REPLICAS', 'NONE', 'NONE'])
+  for (const sequence of [41, 42]) errors.push(await produceError(client, batch(sequence)))
+  assert.deepEqual(errors, ['NONE', 'NONE'])
 })
 
 test('no batch overtakes one that another broker has rejected', async (t) => {

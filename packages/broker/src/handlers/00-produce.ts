@@ -137,11 +137,11 @@ function produceAll(operation: ProduceOperation): PostponedBatch[] {
       const { index, records } = partitionData[position]!
       const requested = { name, topicId, byId, index, acks: request.acks, records: records! }
       const outcome = produceBatch(operation, topic, requested)
-      if (outcome instanceof Promise) postponed.push({ outcome, sent: sentOf(requested), entries, position })
+      if (outcome instanceof Promise) postponed.push({ outcome, sent: sentOf(requested, context), entries, position })
       else {
         entries[position] = outcome
         if (outcome.errorCode !== 0)
-          parts.partitions.rejectedBatches.add(sentOf(requested), errorName(outcome.errorCode))
+          parts.partitions.rejectedBatches.add(sentOf(requested, context), errorName(outcome.errorCode))
       }
     }
     return { name, topicId, partitionResponses: entries }
@@ -149,8 +149,11 @@ function produceAll(operation: ProduceOperation): PostponedBatch[] {
   return postponed
 }
 
-function sentOf({ name, topicId, byId, index, records }: RequestedBatch): SentBatch | null {
-  return sentBatchOf({ buffer: records, at: 0 }, { topic: byId ? topicId : name, index })
+function sentOf(
+  { name, topicId, byId, index, records }: RequestedBatch,
+  { idleTime }: RequestContext,
+): SentBatch | null {
+  return sentBatchOf({ buffer: records, at: 0 }, { topic: byId ? topicId : name, index, idleTime })
 }
 
 /** Finds the batch's partition, and continues with the batch unless it must wait for that partition. */

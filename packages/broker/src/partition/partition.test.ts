@@ -10,6 +10,7 @@ import { LEADER, PartitionFixture } from '../testing/partition-fixture.ts'
 import { OutOfSpaceError } from './follower/followed-partition.ts'
 import { rejectBatch } from './leader/batch-validation.ts'
 import type { ExpiredAppends } from './leader/expired-appends.ts'
+import { sentBatchOf } from './leader/rejected-batches.ts'
 import type { DisklessRecords, StoringBatch } from './remote/diskless-records.ts'
 import type { RemoteRecords } from './remote/remote-records.ts'
 import { DiskReserve } from './storage/disk-reserve.ts'
@@ -638,7 +639,12 @@ for (const [what, outcomes] of [
     )
     const results = [0, 1].map(async (baseSequence) => {
       const buffer = testBatch({ producerId: 7, producerEpoch: 0, baseSequence })
-      const storing = partition.append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000 })
+      const sent = sentBatchOf(
+        { buffer, at: 0 },
+        { topic: partition.topicId, index: 0, idleTime: { totalMs: () => 0 } },
+      )
+      const waiter = { sent, expect() {}, settle() {} }
+      const storing = partition.append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000, waiter })
       const result = storing.kind === 'storing' ? await storing.result : storing
       return result.kind === 'rejected' ? result.error : result.kind
     })

@@ -41,6 +41,7 @@ export function contextOf(apiVersion: number, denied: Denied = []): RequestConte
     identify: () => undefined,
     brokerId: null,
     acceptBroker: () => undefined,
+    idleTime: { totalMs: () => 0 },
     acceptFollower: () => undefined,
     pauseFor: () => undefined,
     holdNext: () => undefined,

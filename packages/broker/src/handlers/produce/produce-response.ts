@@ -59,6 +59,10 @@ export class PendingResponse {
     this.#context = context
   }
 
+  get idleTime(): SentBatch['idleTime'] {
+    return this.#context.idleTime
+  }
+
   /** Registers one more pending batch. The response waits until `settle` has been called for it. */
   expect(): void {
     this.#pendingCount++
@@ -144,7 +148,7 @@ export class PendingBatch implements BatchWaiter {
   constructor(response: PendingResponse, partition: Partition, batch: Pick<AppendRequest, 'buffer' | 'at'>) {
     this.#response = response
     this.partition = partition
-    this.sent = sentBatchOf(batch, { topic: partition.topicId, index: partition.index })
+    this.sent = sentBatchOf(batch, { topic: partition.topicId, index: partition.index, idleTime: response.idleTime })
   }
 
   expect(): void {

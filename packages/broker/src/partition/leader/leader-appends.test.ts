@@ -131,10 +131,14 @@ test('a duplicate has the response of the original', async () => {
   }
 })
 
+function sentOf(batch: TestBatch) {
+  return sentBatchOf({ buffer: testBatch(batch), at: 0 }, { topic: 't', index: 0, idleTime: { totalMs: () => 0 } })
+}
+
 test("a producer's second batch does not overtake its rejected first batch", async () => {
   const { rejectedBatches, append } = await leading()
   const first = { ...OF_7, producerId: 0 }
-  rejectedBatches.add(sentBatchOf({ buffer: testBatch(first), at: 0 }, { topic: 't', index: 0 }), 'KAFKA_STORAGE_ERROR')
+  rejectedBatches.add(sentOf(first), 'KAFKA_STORAGE_ERROR')
   const results = [1, 0, 1].map((baseSequence) => summary(append({ ...first, baseSequence })))
   assert.deepEqual(results, ['OUT_OF_ORDER_SEQUENCE_NUMBER', 2, 3])
 })
@@ -253,7 +257,8 @@ test('a diskless batch does not overtake one whose upload has failed just before
   const stores = [first.records, second.records]
   const store: DisklessRecords['store'] = (...args) => stores.shift()!.store(...args)
   const { parts, append } = await leading({}, { ...first.records, store })
-  const appends = [0, 1].map((baseSequence) => append({ ...OF_7, baseSequence }))
+  const batches = [0, 1].map((baseSequence) => ({ ...OF_7, baseSequence }))
+  const appends = batches.map((batch) => append(batch, { waiter: { sent: sentOf(batch), expect() {}, settle() {} } }))
   const [failed, stored] = await parts.finished(Promise.all([first.upload, second.upload]))
   failed.onResult(new Error('The bucket is unreachable'))
   stored.onResult(stored.bytes)

@@ -30,7 +30,7 @@ import {
 } from './batch-validation.ts'
 import { ExpiredAppends } from './expired-appends.ts'
 import type { AckRequest, AppendOutcome, AppendRequest, AppendResult, TransactionMarker } from './partition-requests.ts'
-import { type RejectedBatches, sentBatchOf } from './rejected-batches.ts'
+import type { RejectedBatches } from './rejected-batches.ts'
 import type { GuardTable, TransactionGuards } from './transaction-guards.ts'
 
 export interface LeaderRules {
@@ -193,9 +193,8 @@ export class LeaderAppends {
   }
 
   /** Returns the last step of an indirect append. It does not refer to the batch, whose memory is reused in the meantime. */
-  #referenceAppender(request: AppendRequest, { buffer, at, logAppendTimeMs }: ValidBatch) {
+  #referenceAppender(request: AppendRequest, { logAppendTimeMs }: ValidBatch) {
     const { acks, timeoutMs, waiter, guard } = request
-    const sent = sentBatchOf({ buffer, at }, { topic: this.#partition.topicId, index: this.#partition.index })
     return (reference: Buffer | Error): AppendResult => {
       const result =
         reference instanceof Error
@@ -205,7 +204,7 @@ export class LeaderAppends {
               logAppendTimeMs,
             )
       // The handler learns of the rejection too late: the producer's next batch may be appended right after this call.
-      if (result.kind === 'rejected') this.#ports.rejectedBatches.add(sent, result.error)
+      if (result.kind === 'rejected') this.#ports.rejectedBatches.add(waiter?.sent ?? null, result.error)
       return result
     }
   }

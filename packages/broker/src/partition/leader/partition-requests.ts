@@ -3,6 +3,7 @@
 import type { WhenFull } from '@ottla/storage'
 import type { BatchRejection, Inspection } from './batch-validation.ts'
 import type { ImpliedProgress } from './leader-epoch-state.ts'
+import type { SentBatch } from './rejected-batches.ts'
 import type { TransactionGuard } from './transaction-guards.ts'
 
 /**
@@ -24,6 +25,8 @@ export interface AckRequest {
  * partition's log.
  */
 export interface BatchWaiter {
+  /** Set for the batch of an idempotent producer. */
+  readonly sent?: SentBatch | null
   /** Called when the batch is appended, unless it already satisfies its `acks`. Exactly one call of `settle` follows. */
   expect(): void
   /** `error` is null if the batch satisfies its `acks`. */

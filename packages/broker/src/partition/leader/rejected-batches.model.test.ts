@@ -27,6 +27,7 @@ test('each log stores the batches of each producer in order, and never rejects t
           oldest: 0,
           next: 0,
           isKnown: false,
+          idleMs: 0,
         })),
       ),
     )
@@ -36,8 +37,7 @@ test('each log stores the batches of each producer in order, and never rejects t
       if (stream.next >= oldest + 5 || walk.oneIn(3, 'from its oldest batch')) stream.next = oldest
       const baseSequence = stream.next++
       const buffer = testBatch({ producerId, producerEpoch, baseSequence, count: 1 })
-      const logEndOffset = streams.filter((one) => one.topicId === topicId && one.index === index && one.isKnown).length
-      const log = { logEndOffset, producers: { remembersBatchesOf: () => isKnown } }
+      const log = { producers: { remembersBatchesOf: () => isKnown } }
       const ofLog = isKnown && baseSequence !== oldest ? 'OUT_OF_ORDER_SEQUENCE_NUMBER' : null
       const error = fault ?? ofLog ?? rejections.admit(buffer, 0, { topicName, topicId, index, log })?.error
       if (error === undefined) {
@@ -45,10 +45,11 @@ test('each log stores the batches of each producer in order, and never rejects t
         stream.isKnown = true
         return
       }
-      if (baseSequence === oldest && fault === null)
-        assert.ok(error === 'NOT_ENOUGH_REPLICAS' && logEndOffset === 0 && oldest > 0, `The oldest batch got ${error}`)
+      assert.ok(baseSequence !== oldest || fault !== null, `The oldest batch got ${error}`)
       // One producer names the topic, and the other gives its id.
-      rejections.add(sentBatchOf({ buffer, at: 0 }, { topic: producerId === 5 ? topicName : topicId, index }), error)
+      const topic = producerId === 5 ? topicName : topicId
+      const idleTime = { totalMs: () => stream.idleMs }
+      rejections.add(sentBatchOf({ buffer, at: 0 }, { topic, index, idleTime }), error)
     }
 
     await walk.take(
@@ -62,6 +63,10 @@ test('each log stores the batches of each producer in order, and never rejects t
         'a producer abandons its batches, and bumps its epoch': () => {
           const stream = walk.pick(streams)
           Object.assign(stream, { producerEpoch: stream.producerEpoch + 1, oldest: 0, next: 0 })
+        },
+        'a new producer abandons its batches after a timeout, and keeps its epoch': () => {
+          const stream = walk.pick(streams)
+          if (!stream.isKnown) Object.assign(stream, { oldest: stream.next, idleMs: stream.idleMs + 5_000 })
         },
         'another broker stores the batches of a topic, which is then recreated': () => {
           const name = walk.pick(['t', 'u'])

@@ -9,26 +9,26 @@ interface Batch {
   readonly producerId?: number
   readonly epoch?: number
   readonly count?: number
-  readonly transactional?: boolean
-  /** The topic's id or name. The id of `t` is `T`, that of `u` is `U`, and so on. The log of `empty` has never had a record. */
+  /** The topic's id or name. The id of `t` is `T`, that of `u` is `U`, and so on. */
   readonly topic?: string
   readonly index?: number
 }
 
-/** A rejection, a batch with its outcome, a topic's deletion, a new `producer.id.expiration.ms`, or the milliseconds that pass. */
+/** A rejection, a batch with its outcome, a topic's deletion, a new `producer.id.expiration.ms`, or idle or busy milliseconds that pass. */
 type Step =
   | (Batch & { readonly error: ErrorName })
   | (Batch & { readonly outcome: ErrorName })
   | { readonly deleted: string }
   | { readonly expirationMs: number }
+  | { readonly idleMs: number }
   | number
 
 const rejected = (sequence: number, rest = {}): Step => ({ sequence, error: 'KAFKA_STORAGE_ERROR', ...rest })
 const blocked = (sequence: number, rest = {}): Step => ({ sequence, outcome: 'OUT_OF_ORDER_SEQUENCE_NUMBER', ...rest })
-const retried = (sequence: number, rest = {}): Step => ({ sequence, outcome: 'NOT_ENOUGH_REPLICAS', ...rest })
 const passes = (sequence: number, rest = {}): Step => ({ sequence, outcome: 'NONE', ...rest })
 const NO_PRODUCER = { producerId: -1, epoch: -1 }
-const EMPTY = { topic: 'empty' }
+const TOO_LARGE = { error: 'MESSAGE_TOO_LARGE', count: 2 }
+const BUSY = { totalMs: () => 0 }
 /** The log has the batches of this producer. */
 const KNOWN = { producerId: 9 }
 
@@ -75,9 +75,8 @@ const CASES: [rule: string, ...Step[]][] = [
     passes(5),
   ],
   ['such a rejection gives way to a later one', { expirationMs: 60_000 }, rejected(0), 60_000, rejected(5), blocked(6)],
-  ['an empty log still recognizes a retry then', { expirationMs: 1 }, retried(7, EMPTY), 100, passes(7, EMPTY)],
   ['a corrupt batch is retried', rejected(0, { error: 'CORRUPT_MESSAGE' }), blocked(1)],
-  ['a large batch may be split and retried', rejected(0, { error: 'MESSAGE_TOO_LARGE', count: 2 }), blocked(2)],
+  ['a large batch may be split and retried', rejected(0, TOO_LARGE), blocked(2)],
   ['a large record is not retried', rejected(0, { error: 'MESSAGE_TOO_LARGE' }), passes(1)],
   ['other partitions are not blocked', rejected(0), passes(1, { index: 1 }), passes(1, { topic: 'u' }), blocked(1)],
   ['a rejection by topic id blocks too', rejected(0, { topic: 'T' }), blocked(1), passes(0), passes(1)],
@@ -99,33 +98,53 @@ const CASES: [rule: string, ...Step[]][] = [
     299_999,
     blocked(1),
   ],
-  ['an empty log accepts a first batch at once', passes(0, EMPTY)],
-  ['an empty log accepts a later batch only as a retry', retried(7, EMPTY), blocked(8, EMPTY), passes(7, EMPTY)],
-  ['an empty log lets a transaction continue its sequence', passes(7, { ...EMPTY, transactional: true })],
-  ['a transaction waits for its retry too', rejected(7, EMPTY), blocked(8, { ...EMPTY, transactional: true })],
-  ['an empty log lets the earlier batch go first', retried(7, EMPTY), passes(0, EMPTY)],
-  ['a rejection in another epoch is no retry', rejected(7, { ...EMPTY, epoch: 1 }), retried(7, EMPTY)],
+  [
+    'nothing is in flight after three idle seconds',
+    rejected(0),
+    { idleMs: 3000 },
+    blocked(1),
+    { idleMs: 1 },
+    passes(2),
+  ],
+  [
+    'a rejected retry restarts the three seconds',
+    rejected(0),
+    { idleMs: 2000 },
+    rejected(0),
+    { idleMs: 2000 },
+    blocked(1),
+  ],
+  [
+    'an abandoned batch gives way to a later rejection',
+    rejected(0),
+    { idleMs: 4000 },
+    rejected(1),
+    blocked(2),
+    passes(1),
+  ],
+  ['a large batch blocks nothing once its connection was idle', rejected(0, TOO_LARGE), { idleMs: 1 }, passes(2)],
 ]
 
 for (const [rule, ...steps] of CASES) {
   test(rule, () => {
     let nowMs = 700_000
+    let idleMs = 50_000
+    const idleTime = { totalMs: () => idleMs }
     let expirationMs = 86_400_000
     const batches = new RejectedBatches({ monotonicMs: () => nowMs }, { producerExpirationMs: () => expirationMs })
     const producers = { remembersBatchesOf: (id: number) => id === KNOWN.producerId }
     const actual = steps.map((step) => {
       if (typeof step === 'number') nowMs += step
       else if ('expirationMs' in step) expirationMs = step.expirationMs
+      else if ('idleMs' in step) idleMs += step.idleMs
       else if ('deleted' in step) batches.forgetTopics(new Set([step.deleted]))
       else {
         const { sequence: baseSequence, producerId = 5, epoch: producerEpoch = 2, topic = 't', index = 0 } = step
-        const { count = 1, transactional = false } = step
-        const batch = testBatch({ producerId, producerEpoch, baseSequence, count, transactional })
+        const batch = testBatch({ producerId, producerEpoch, baseSequence, count: step.count ?? 1 })
         const buffer = Buffer.concat([Buffer.alloc(3), batch])
-        const log = { logEndOffset: topic === 'empty' ? 0 : 10, producers }
-        const partition = { topicId: topic.toUpperCase(), topicName: topic, index, log }
+        const partition = { topicId: topic.toUpperCase(), topicName: topic, index, log: { producers } }
         const outcome = 'error' in step ? step.error : (batches.admit(buffer, 3, partition)?.error ?? 'NONE')
-        if (outcome !== 'NONE') batches.add(sentBatchOf({ buffer, at: 3 }, { topic, index }), outcome)
+        if (outcome !== 'NONE') batches.add(sentBatchOf({ buffer, at: 3 }, { topic, index, idleTime }), outcome)
         if ('outcome' in step) return { ...step, outcome }
       }
       return step
@@ -139,7 +158,7 @@ test('neither fragments nor impossible topic names are remembered, and expired r
   const batches = new RejectedBatches({ monotonicMs: () => nowMs })
   const buffer = testBatch({ producerId: 5, producerEpoch: 0, baseSequence: 0 })
   const reject = (buffer: Buffer, topic: string) => {
-    batches.add(sentBatchOf({ buffer, at: 0 }, { topic, index: 0 }), 'UNKNOWN_TOPIC_OR_PARTITION')
+    batches.add(sentBatchOf({ buffer, at: 0 }, { topic, index: 0, idleTime: BUSY }), 'UNKNOWN_TOPIC_OR_PARTITION')
     return batches.limit.used
   }
   const used = [reject(buffer.subarray(0, 60), 't'), reject(buffer, 't'.repeat(250)), reject(buffer, 't'.repeat(249))]
@@ -152,7 +171,10 @@ test('occasional rejections do not fill the limit', () => {
   const batches = new RejectedBatches({ monotonicMs: () => nowMs }, { entriesMax: 20 })
   for (let producerId = 0; producerId < 30; producerId++) {
     nowMs += 60_000
-    batches.add({ topic: 't', index: 0, producerId, epoch: 0, sequence: 0, recordCount: 1 }, 'NOT_LEADER_OR_FOLLOWER')
+    batches.add(
+      { topic: 't', index: 0, producerId, epoch: 0, sequence: 0, recordCount: 1, idleTime: BUSY },
+      'NOT_LEADER_OR_FOLLOWER',
+    )
   }
   assert.deepEqual(batches.limit, { name: 'rejected_batches', used: 5, max: 20 })
 })

@@ -3,28 +3,23 @@
  * does not know, because the producer's state may have expired. A producer has up to five batches in flight, so its second batch could be
  * stored after the first was rejected. The retry of the first would then be out of order, and librdkafka would report it as delivered.
  *
- * Invariant: no batch overtakes one that this broker has rejected with a retriable error, whether or not it had the log at that time.
+ * Invariant: no batch overtakes one behind which it was in flight, and which this broker has rejected with a retriable error, whether or
+ * not it had the log at that time. The later batch gets OUT_OF_ORDER_SEQUENCE_NUMBER, as it would from a log that knows the producer.
  *
- * The later batch gets OUT_OF_ORDER_SEQUENCE_NUMBER, as it would from a log that knows the producer. A producer that has abandoned the
- * earlier batch then continues with a new epoch.
- *
- * A log that has never had a record also distrusts a first sequence number above 0, because another broker may have rejected the earlier
- * batches (KAFKA-15591). Kafka 4.5 returns OUT_OF_ORDER_SEQUENCE_NUMBER there, which is fatal for a librdkafka producer whose topic was
- * recreated. Ottla asks for a retry instead, and accepts it: producers retry in order, so the retried batch has no predecessor left.
- * A transaction is exempt: librdkafka would abort it, and a producer whose first batch is overtaken on another broker fails to commit.
+ * A batch that the producer sends after it has seen the rejection is accepted, as in Kafka, because aiokafka abandons a batch without
+ * beginning a new epoch. The idle time of the rejected batch's connection distinguishes the two. Elapsed time would not, because a quota
+ * or a slow link can delay a pipelined batch for any length of time.
  */
 import { BoundedMap, type LimitUse } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import { type ErrorName, isRetriable } from '@ottla/protocol'
 import {
   BATCH_OVERHEAD,
-  batchAttributes,
   batchBaseSequence,
   batchMagic,
   batchProducerEpoch,
   batchProducerId,
   batchRecordCount,
-  isTransactional,
   MAGIC_V2,
 } from '@ottla/protocol/records'
 import { type BatchRejection, rejectBatch } from './batch-validation.ts'
@@ -33,13 +28,12 @@ import { type BatchRejection, rejectBatch } from './batch-validation.ts'
 const ENTRIES_DEFAULT = 100_000
 /** One call removes at most this many expired entries, which takes about a millisecond. */
 const REMOVALS_MAX = 5_000
-/** How long a rejection is retained. By then no successor is in flight, and even a producer that never changes its epoch may continue. */
+/** A batch that was in flight arrives before its connection has been idle for this long, even after several TCP retransmissions. */
+const IDLE_MS_MAX = 3_000
+/** How long a rejection is retained if its connection never becomes idle. */
 const RETENTION_MS_MAX = 300_000
 /** No topic has a longer name. */
 const TOPIC_LENGTH_MAX = 249
-
-const NO_PREDECESSOR =
-  'The partition is empty, but this is not the first batch of its producer. Retry from the earliest batch that is not acknowledged'
 
 /** Identifies a batch of an idempotent producer after its bytes have been released. */
 export interface SentBatch {
@@ -50,10 +44,14 @@ export interface SentBatch {
   readonly epoch: number
   readonly sequence: number
   readonly recordCount: number
+  /** The idle time of the connection on which the batch has arrived. */
+  readonly idleTime: { totalMs(nowMs: number): number }
 }
 
-interface Rejection extends Pick<SentBatch, 'topic' | 'epoch' | 'sequence'> {
+interface Rejection extends Pick<SentBatch, 'topic' | 'epoch' | 'sequence' | 'idleTime'> {
   readonly rejectedMs: number
+  /** No successor is in flight once the connection's idle time exceeds this. */
+  readonly idleMsMax: number
 }
 
 export interface RejectedBatchesOptions {
@@ -68,23 +66,20 @@ export interface OrderedPartition {
   readonly topicId: string
   readonly topicName: string
   readonly index: number
-  readonly log: {
-    readonly logEndOffset: number
-    readonly producers: { remembersBatchesOf(producerId: number): boolean }
-  }
+  readonly log: { readonly producers: { remembersBatchesOf(producerId: number): boolean } }
 }
 
 /** Returns null unless the bytes at `at` begin with the header of an idempotent producer's batch. */
 export function sentBatchOf(
   { buffer, at }: { readonly buffer: Buffer; readonly at: number },
-  { topic, index }: Pick<SentBatch, 'topic' | 'index'>,
+  { topic, index, idleTime }: Pick<SentBatch, 'topic' | 'index' | 'idleTime'>,
 ): SentBatch | null {
   if (buffer.length - at < BATCH_OVERHEAD || batchMagic(buffer, at) !== MAGIC_V2) return null
   const producerId = batchProducerId(buffer, at)
   const sequence = batchBaseSequence(buffer, at)
   if (producerId < 0 || sequence < 0) return null
   const epoch = batchProducerEpoch(buffer, at)
-  return { topic, index, producerId, epoch, sequence, recordCount: batchRecordCount(buffer, at) }
+  return { topic, index, producerId, epoch, sequence, recordCount: batchRecordCount(buffer, at), idleTime }
 }
 
 export class RejectedBatches {
@@ -114,30 +109,29 @@ export class RejectedBatches {
   /** Must be called for every batch that fails, before any later batch of its connection is appended. */
   add(batch: SentBatch | null, error: ErrorName): void {
     if (batch === null || !isRetried(batch, error) || batch.topic.length > TOPIC_LENGTH_MAX) return
-    const { topic, epoch, sequence } = batch
-    const key = keyOf(topic, batch)
+    const { topic, epoch, sequence, idleTime } = batch
+    const key = keyOf(batch)
     this.#removeExpired()
     const known = this.#find(key)
     if (known !== undefined && (known.epoch > epoch || this.#blocks(known, batch))) return
-    this.#earliest.set(key, { topic, epoch, sequence, rejectedMs: this.#clock.monotonicMs() })
+    const rejectedMs = this.#clock.monotonicMs()
+    // Most clients abandon a batch that is too large, and send the next one at once.
+    const idleMsMax = idleTime.totalMs(rejectedMs) + (error === 'MESSAGE_TOO_LARGE' ? 0 : IDLE_MS_MAX)
+    this.#earliest.set(key, { topic, epoch, sequence, idleTime, rejectedMs, idleMsMax })
   }
 
   /** Decides on a batch that the log's sequence check has passed. Returns null if it may be appended, and forgets the rejection then. */
   admit(batch: Buffer, at: number, partition: OrderedPartition): BatchRejection | null {
     const { topicId, topicName, index, log } = partition
     this.#removeExpired()
-    if (this.#earliest.size === 0 && log.logEndOffset > 0) return null
-    const sent = sentBatchOf({ buffer: batch, at }, { topic: topicId, index })
-    if (sent === null) return null
-    const keys = [keyOf(topicId, sent), keyOf(topicName, sent)]
+    if (this.#earliest.size === 0) return null
+    const producerId = batchProducerId(batch, at)
+    const sent = { epoch: batchProducerEpoch(batch, at), sequence: batchBaseSequence(batch, at) }
+    const keys = [topicId, topicName].map((topic) => keyOf({ topic, index, producerId }))
+    const isOvertaking = keys.flatMap((key) => this.#find(key) ?? []).some((one) => this.#blocks(one, sent))
     // If the log has batches of the producer, its own sequence check has established the order.
-    if (!log.producers.remembersBatchesOf(sent.producerId)) {
-      const rejections = keys.flatMap((key) => this.#find(key) ?? []).filter(({ epoch }) => epoch === sent.epoch)
-      if (rejections.some((one) => this.#blocks(one, sent))) return rejectBatch('OUT_OF_ORDER_SEQUENCE_NUMBER')
-      const mayHavePredecessor = log.logEndOffset === 0 && sent.sequence > 0 && rejections.length === 0
-      if (mayHavePredecessor && !isTransactional(batchAttributes(batch, at)))
-        return rejectBatch('NOT_ENOUGH_REPLICAS', NO_PREDECESSOR)
-    }
+    if (isOvertaking && !log.producers.remembersBatchesOf(producerId))
+      return rejectBatch('OUT_OF_ORDER_SEQUENCE_NUMBER')
     for (const key of keys) if (sent.epoch >= (this.#earliest.get(key)?.epoch ?? Infinity)) this.#earliest.delete(key)
     return null
   }
@@ -160,9 +154,11 @@ export class RejectedBatches {
    * Whether the batch must wait for the retry of the rejected one. Once a producer's state can have expired, another broker may have stored
    * that retry although the log does not know the producer. The batch would then be the producer's oldest, whose rejection is fatal.
    */
-  #blocks(rejection: Rejection, { epoch, sequence }: SentBatch): boolean {
+  #blocks(rejection: Rejection, { epoch, sequence }: Pick<SentBatch, 'epoch' | 'sequence'>): boolean {
     if (epoch !== rejection.epoch || sequence <= rejection.sequence) return false
-    return this.#clock.monotonicMs() - rejection.rejectedMs < this.#producerExpirationMs()
+    const nowMs = this.#clock.monotonicMs()
+    const mayHaveBeenInFlight = rejection.idleTime.totalMs(nowMs) <= rejection.idleMsMax
+    return mayHaveBeenInFlight && nowMs - rejection.rejectedMs < this.#producerExpirationMs()
   }
 
   /** The entries of producers that have found another leader are never looked up again. */
@@ -185,6 +181,6 @@ function isRetried({ recordCount }: SentBatch, error: ErrorName): boolean {
   return isRetriable(error) || (error === 'MESSAGE_TOO_LARGE' && recordCount > 1)
 }
 
-function keyOf(topic: string, { index, producerId }: SentBatch): string {
+function keyOf({ topic, index, producerId }: Pick<SentBatch, 'topic' | 'index' | 'producerId'>): string {
   return `${producerId} ${index} ${topic}`
 }
