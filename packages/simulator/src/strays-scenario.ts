@@ -1,6 +1,6 @@
 /**
  * Topics are deleted, recreated and moved while broker 3 is down. When it returns, it must end up with the directories of a broker that was
- * up. But if the metadata was restored, or an election was unclean, its copies may be the only ones, and it must preserve them.
+ * up. But if the metadata or its files were restored, or an election was unclean, its copies may be the only ones, and it must preserve them.
  */
 
 import type { Random } from '@ottla/base'
@@ -55,9 +55,10 @@ class StraysRun {
   }
 
   async run(): Promise<string[]> {
-    const loss = this.#trial.pick('loss', ['none', 'restore', 'unclean election'])
+    const loss = this.#trial.pick('loss', ['none', 'restore', 'unclean election', 'backup'])
     if (loss === 'restore') await this.#restore()
     if (loss === 'unclean election') await this.#electUncleanly()
+    if (loss === 'backup') await this.#restoreBackup()
     await this.#check()
     // A loss in the past must not keep later strays.
     if (this.#anomalies.length === 0) await this.#changeWhileAway()
@@ -88,25 +89,51 @@ class StraysRun {
     for (const id of [2, AWAY]) await cluster.startBroker(id)
   }
 
+  /** A topic is deleted by mistake, and an operator brings back its directory or the whole disk. */
+  async #restoreBackup(): Promise<void> {
+    const cluster = this.#cluster
+    await this.#create('mistaken', [AWAY])
+    this.#lastCopies.push('mistaken')
+    await cluster.stopBroker(AWAY)
+    cluster.copyData(AWAY)
+    const path = `${DATA_DIRECTORY}/mistaken-0`
+    const disk = cluster.disk(AWAY)
+    const files = disk.list(path).map(({ name }) => ({ name, bytes: disk.readFile(`${path}/${name}`)! }))
+    await cluster.startBroker(AWAY)
+    await this.#accepted((client) => deleteTopics(client, ['mistaken']))
+    await cluster.time.run(REST_MS)
+    await cluster.stopBroker(AWAY)
+    if (this.#trial.has('whole-disk')) cluster.replaceDisk(AWAY, { isRestored: true })
+    else {
+      disk.makeDirectory(path)
+      for (const { name, bytes } of files) disk.replaceFile(`${path}/${name}`, bytes)
+    }
+    await cluster.startBroker(AWAY)
+  }
+
   async #electUncleanly(): Promise<void> {
     await this.#create('bypassed', [AWAY])
     this.#lastCopies.push('bypassed')
-    await this.#cluster.stopBroker(AWAY)
+    const isPaused = this.#trial.has('paused')
+    if (isPaused) this.#cluster.pauseBroker(AWAY)
+    else await this.#cluster.stopBroker(AWAY)
     await this.#cluster.time.run(REST_MS)
     this.#trial.log('an empty replica replaces the only one')
     const partition = { topic: 'bypassed', partition: 0 }
     await this.#accepted((client) => alterPartitionReassignments(client, [{ ...partition, replicas: [1, 2] }]))
     await this.#accepted((client) => electLeaders(client, 'unclean', { partitions: [partition] }))
     await this.#cluster.time.untilTrue(() => !this.#partitionOf('bypassed').replicas.includes(AWAY))
-    await this.#cluster.startBroker(AWAY)
+    if (isPaused) this.#cluster.continueBroker(AWAY)
+    else await this.#cluster.startBroker(AWAY)
   }
 
   async #changeWhileAway(): Promise<void> {
     const cluster = this.#cluster
     for (const name of ['deleted', 'recreated', 'moved', 'unchanged']) await this.#create(name, [1, AWAY])
-    const how = this.#trial.pick('absence', ['stops', 'is killed', 'loses power'])
+    const how = this.#trial.pick('absence', ['stops', 'is killed', 'loses power', 'is paused'])
     this.#trial.log(`broker ${AWAY} ${how}`)
     if (how === 'stops') await cluster.stopBroker(AWAY)
+    else if (how === 'is paused') cluster.pauseBroker(AWAY)
     else cluster.crashBroker(AWAY, { power: how === 'loses power' })
     await cluster.time.run(REST_MS)
     await this.#accepted((client) => deleteTopics(client, ['deleted', 'recreated']))
@@ -114,8 +141,10 @@ class StraysRun {
     await this.#move('moved', [1, 2])
     const isDegraded = this.#trial.has('degraded')
     if (isDegraded) await cluster.stopBroker(2)
-    await cluster.startBroker(AWAY)
-    if (this.#trial.has('second-crash')) {
+    if (how === 'is paused') cluster.continueBroker(AWAY)
+    else await cluster.startBroker(AWAY)
+    // A crash between storing the metadata and renaming a directory would leave a stray of unknown origin.
+    if (how !== 'is paused' && this.#trial.has('second-crash')) {
       await cluster.time.run(this.#random.below(1_000))
       cluster.crashBroker(AWAY, { power: true })
       await cluster.startBroker(AWAY)

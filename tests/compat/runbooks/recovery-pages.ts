@@ -1,4 +1,5 @@
 /** The runbooks of backups and of the bucket, which need one broker. */
+import assert from 'node:assert/strict'
 import { globSync, readFileSync, rmSync } from 'node:fs'
 import type { ManualPage } from '../../support/manual-page.ts'
 import { waitUntil } from '../../support/wait-until.ts'
@@ -26,6 +27,31 @@ export async function backup(page: ManualPage): Promise<void> {
   page.substitute('--position 0:1:7', `--position ${position}`)
   await page.run('bucket claim')
   await untilLogged(restored, 'object-store-lease.acquired')
+}
+
+export async function restoreTopic(page: ManualPage): Promise<void> {
+  const [data, copy] = ['data', 'backup'].map((name) => page.directory.of(name))
+  page.substitute('/var/lib/ottla', data!)
+  page.substitute('/backup/ottla-2026-01-31', copy!)
+  await using original = await startBroker(page)
+  const records = [0, 1].flatMap((partition) => ['erased', 'paid', 'shipped'].map((value) => ({ partition, value })))
+  for (const name of ['orders', 'other']) {
+    await createTopic(original, { name, partitions: 2 }, records)
+    await page.shell(`ottla topic delete-records ${name} --before 1`)
+  }
+  await original.stop()
+  await page.shell(`cp -a ${data} ${copy}`)
+
+  await using mistaken = await startBroker(page)
+  await page.shell('ottla topic delete orders; ottla topic delete-records other --before 2')
+  await page.run('topic create')
+  await mistaken.stop()
+  await page.run('for partition')
+  await using _restored = await startBroker(page)
+  await page.run('ottla consume')
+  await page.shell('echo new | ottla produce orders --partition 0')
+  const read = (topic: string) => page.shell(`ottla consume ${topic} --partitions 0`)
+  assert.deepEqual([await read('orders'), await read('other')], ['paid\nshipped\nnew\n', 'shipped\n'])
 }
 
 export async function recoverFromBucket(page: ManualPage): Promise<void> {

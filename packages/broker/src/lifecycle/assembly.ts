@@ -72,6 +72,7 @@ import type { ListenerChanges, ListenerChangesOptions } from './listener-changes
 import { BrokerListeners } from './listeners.ts'
 import { guardedProducersMax, idleProducerLimits, memoryPools, rejectedBatchesMax } from './memory-pools.ts'
 import type { BrokerStorage } from './open-storage.ts'
+import { previousReplicas } from './previous-replicas.ts'
 
 /** The fraction of the process's file descriptors that idle segments may keep, unless connections or other files need them. */
 const OPEN_FILES_SHARE = 1 / 2
@@ -386,6 +387,7 @@ function makeLogs(
       onLogClosed: () => lifetime.onShutdownStep?.('the logs to close'),
       remoteStorage: () => remoteStorage,
       metadataDirectory: isAlone ? storage.metadataDirectory : undefined,
+      wasReplica: previousReplicas(storage.previousMetadata, brokerId),
       onGone: (partition) => cleaner.forget(partition),
       onFailure: (error) =>
         lifetime.fail(

@@ -34,6 +34,8 @@ export interface HistoryCheck {
   /** Null if the store is on the brokers' own disks, or if the cluster is on hold. */
   readonly copy: MetadataCopy | null
   readonly held: Held | null
+  /** The metadata that the previous run has stored. Set only together with `copy`. */
+  readonly previousMetadata?: Snapshot | undefined
 }
 
 export interface Held {
@@ -88,7 +90,8 @@ export async function checkHistory(store: MetadataStore, options: CheckOptions):
   // Without a position, a restarted broker would accept the restored store.
   lifetime.restartsAfter = (error) => error instanceof HistoryBroken || (copy.hasPosition && canRestart(error))
   const { revisionOffset } = history
-  return { store: revisionOffset === 0 ? store : new ShiftedStore(store, revisionOffset), copy, held: null }
+  const shifted = revisionOffset === 0 ? store : new ShiftedStore(store, revisionOffset)
+  return { store: shifted, copy, held: null, previousMetadata: found?.snapshot }
 }
 
 function logNested({ entries }: Snapshot, external: StoreNames, logger: BrokerPorts['logger']): void {

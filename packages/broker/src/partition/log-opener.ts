@@ -58,7 +58,7 @@ export interface Replica {
 interface Opening {
   readonly replica: Replica
   readonly done: Promise<void>
-  spansReload?: true
+  spansAbsence?: true
 }
 
 type PortsOfLogs = Pick<
@@ -244,13 +244,13 @@ export class LogOpener implements AsyncDisposable {
     return opening !== undefined && keyOfReplica(opening.replica) === keyOf(id, index)
   }
 
-  metadataReloaded(): void {
-    for (const opening of this.#opening.values()) opening.spansReload = true
+  noteAbsence(): void {
+    for (const opening of this.#opening.values()) opening.spansAbsence = true
   }
 
-  /** Whether the log is being opened, and the metadata has been reloaded since the attempt began. */
-  spansReload(partition: Pick<Partition, 'topicName' | 'index'>): boolean {
-    return this.#opening.get(directoryName(partition))?.spansReload === true
+  /** Whether the log is being opened, and the broker has been absent (`wasAbsent`) since the attempt began. */
+  spansAbsence(partition: Pick<Partition, 'topicName' | 'index'>): boolean {
+    return this.#opening.get(directoryName(partition))?.spansAbsence === true
   }
 
   openNext(): void {

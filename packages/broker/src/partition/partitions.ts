@@ -28,20 +28,21 @@ import { saveRemoteStart } from './remote/start-checkpoints.ts'
 import { enablesTiering } from './remote/tiering.ts'
 import { failedLogs } from './replication/failed-log-reports.ts'
 import { type ClusterPorts, Replication } from './replication/replication.ts'
-import { areStrays } from './storage/deleted-directories.ts'
 import { DiskReserves } from './storage/disk-reserve.ts'
 import type { LogDirectory } from './storage/log-directories.ts'
 import { MissingDirectories } from './storage/missing-directories.ts'
 import { type DeletedPartition, PartitionDirectories, type PartitionName } from './storage/partition-directories.ts'
 import type { TombstoneBounds } from './storage/removed-tombstones.ts'
 import { unlessRejected } from './storage/storage-failures.ts'
-import { lineageOf } from './storage/stray-rules.ts'
+import { lineageOf, wasAbsent } from './storage/stray-rules.ts'
 import { TopicSettings } from './topic-rules.ts'
 
 export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
   /** The log directory that also holds the cluster's metadata, if there is one. */
   readonly metadataDirectory?: LogDirectory | undefined
   readonly cluster: ClusterPorts
+  /** Whether this broker had the replica when it last ran. */
+  readonly wasReplica: (topicId: string, index: number) => boolean
   /** The limit of the `GuardTable`. */
   readonly guardedProducersMax?: number
   /** The limit of the `RejectedBatches`. */
@@ -79,6 +80,8 @@ export class Partitions implements AsyncDisposable {
   /** The replica that a move has closed, until its log has been reopened. Replicas move one at a time. */
   #closedForMove: Partition | null = null
   #image: MetadataImage | null = null
+  /** Whether the latest image has changes for which this broker `wasAbsent`. */
+  #wasAbsent = false
   #config: BrokerConfig | null = null
   #topicSettings: TopicSettings | null = null
   readonly #opener: LogOpener
@@ -185,6 +188,11 @@ export class Partitions implements AsyncDisposable {
     return this.#options.directories
   }
 
+  /** Whether the disposal has begun. */
+  get isClosing(): boolean {
+    return this.#disposing !== null
+  }
+
   /** Whether every log was opened and closed without an error, and so is complete on disk. Valid only after disposal. */
   get closedCleanly(): boolean {
     return this.#closedCleanly
@@ -278,7 +286,8 @@ export class Partitions implements AsyncDisposable {
     this.#topicSettings = settings
     const known = before?.topicsById ?? emptyImage.topicsById
     const changed = LayeredMap.changedKeys(known, image.topicsById)
-    if (image.isReloaded) this.#opener.metadataReloaded()
+    this.#wasAbsent = wasAbsent(this.#options.brokerId, { before: before ?? image, image })
+    if (this.#wasAbsent) this.#opener.noteAbsence()
     for (const id of changed) this.#removeMissing(known.get(id), image.topicsById.get(id))
     const deleted = [...changed].filter((id) => !image.topicsById.has(id))
     this.rejectedBatches.forgetTopics(new Set(deleted.flatMap((id) => known.get(id)?.name ?? [])))
@@ -290,8 +299,8 @@ export class Partitions implements AsyncDisposable {
     this.#opener.openNext()
     this.#replication.published()
     this.moves.published()
-    // A reloaded image may leave strays of the previous lineage, which are not renamed yet.
-    if (!image.isReloaded) this.#directories.noteLineage()
+    // The replicas of an absent broker have not followed the new lineage.
+    if (!this.#wasAbsent) this.#directories.noteLineage()
   }
 
   get #settings(): TopicSettings {
@@ -547,8 +556,7 @@ export class Partitions implements AsyncDisposable {
 
   #removeDirectories(gone: readonly DeletedPartition[]): Promise<void> {
     const delayMs = this.#config!.int('log.segment.delete.delay.ms')
-    const logs = gone.map(({ partition }) => ({ spansReload: this.#opener.spansReload(partition) }))
-    const isStray = areStrays(logs, this.#image!)
+    const isStray = this.#wasAbsent || gone.some(({ partition }) => this.#opener.spansAbsence(partition))
     return this.#directories.remove(gone, { delayMs, isStray })
   }
 

@@ -93,6 +93,7 @@ export class PartitionsFixture {
     for (const directory of this.directories ?? []) directory[Symbol.dispose]()
     const { disk, time, logger } = this
     this.failures = []
+    const { topicsById } = this.image
     this.image = emptyImage
     const syncs = new SyncQueue(disk, { directories: this.paths })
     this.directories = this.paths.map((path) =>
@@ -101,6 +102,7 @@ export class PartitionsFixture {
     this.partitions = new Partitions({
       metadataDirectory: this.directories[0],
       cluster: this.cluster,
+      wasReplica: (topicId, index) => topicsById.get(topicId)?.partitions[index]?.replicas.includes(1) === true,
       brokerId: 1,
       disk,
       directories: this.directories,

@@ -125,7 +125,7 @@ const STRAY_REASONS: Readonly<Record<string, string>> = {
   [AWAITING]: "may be needed until the partition's replicas are in sync",
   'unknown-partition': 'the metadata has no record of this partition',
   'other-lineage': "may have records that the partition's replicas lack",
-  'unknown-origin': 'left by an earlier release, or an older copy',
+  'unknown-origin': 'left by an earlier release, restored, or of unknown origin',
 }
 
 export async function strays(

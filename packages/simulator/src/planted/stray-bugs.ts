@@ -28,6 +28,16 @@ export const STRAY_BUGS: readonly PlantedBug[] = [
     from: 'replicas.every((id) => isr.includes(id) && isAlive(image, id))',
     to: 'true',
   }),
+  bug('restored-directory-is-own', 'A broker removes the directory of a deleted topic that an operator has restored', {
+    file: 'broker/src/partition/storage/partition-directories.ts',
+    from: 'if (!isOwn) return',
+    to: 'if (false) return',
+  }),
+  bug('paused-broker-deletes', 'A paused broker deletes the last copy that a restarted one would keep', {
+    file: 'broker/src/partition/partitions.ts',
+    from: 'wasAbsent(this.#options.brokerId, { before: before ?? image, image })',
+    to: 'image.isReloaded',
+  }),
   bug('lineage-is-not-noted', 'After one recovery or unclean election, a broker keeps all later strays', {
     file: 'broker/src/partition/storage/partition-directories.ts',
     from: 'this.#lineages.write(directory, lineage)',

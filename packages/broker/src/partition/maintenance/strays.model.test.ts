@@ -1,19 +1,20 @@
 /**
- * Two topics with two partitions each, in two log directories, are deleted, moved or forgotten while their broker is down, and are then
- * created again. A copy that is left behind may be the last one, so it must stay until confirmed metadata proves it obsolete, and then go.
+ * Two topics with two partitions each, in two log directories, are deleted, moved or forgotten while their broker is down or paused, and
+ * are then created again. A copy that is left behind may be the last one, so it must stay until confirmed metadata proves it obsolete, and
+ * then go. A copy that an operator has restored must stay.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
 import { eachWalk } from '@ottla/base/testing/walk.ts'
 import { emptyImage, NO_HISTORY } from '@ottla/metadata'
-import { readPartitionMetadata } from '@ottla/storage'
+import { beginPartitionMetadata, readPartitionMetadata } from '@ottla/storage'
 import { noCluster } from '../../testing/no-cluster.ts'
 import { idOf, PartitionsFixture, type TestTopic } from '../../testing/partitions-fixture.ts'
 import { clusterImage } from '../../testing/plan-image.ts'
 import { CHECK_INTERVAL_MS } from './strays.ts'
 
-const { brokers, sessions } = clusterImage([], { brokers: [2, 3] })
+const { brokers, sessions } = clusterImage([], { brokers: [1, 2, 3] })
 
 interface Topic {
   readonly id: string
@@ -23,12 +24,14 @@ interface Topic {
   /** Whether the cluster may have lost records since this broker had the topic. */
   mayBeLastCopy: boolean
   isRemoved: boolean
+  isRestored?: boolean
 }
 
 class World {
   readonly one: PartitionsFixture
   readonly topics: Topic[] = []
   isConfirmed = true
+  own = brokers.get(1)!
   /** Runs while the broker waits for the next confirmation of its metadata. */
   duringConfirmation = (): void => {}
   #uncleanElections = 0
@@ -70,7 +73,7 @@ class World {
     const history = { ...NO_HISTORY, markedSince: 0 }
     this.one.baseImage = {
       ...emptyImage,
-      brokers,
+      brokers: new Map([...brokers, [1, this.own]]),
       sessions,
       tombstones,
       history,
@@ -102,7 +105,7 @@ class World {
     await one.time.run(2 * CHECK_INTERVAL_MS)
     this.duringConfirmation = () => {}
     for (const topic of this.isConfirmed ? this.with('deleted', 'moved') : [])
-      topic.isRemoved ||= topic.fate === 'deleted' || !topic.mayBeLastCopy
+      topic.isRemoved ||= !topic.isRestored && (topic.fate === 'deleted' || !topic.mayBeLastCopy)
     const idsOf = (topics: Topic[]) => topics.flatMap(({ id }) => [id, id]).toSorted()
     const strays = idsOf(this.topics.filter(({ fate, isRemoved }) => fate !== 'hosted' && !isRemoved))
     assert.deepEqual(this.copies(/-\d$/), idsOf(this.with('hosted')))
@@ -130,6 +133,36 @@ test('a stray is removed exactly when confirmed metadata proves it obsolete, or 
               topic.fate = walk.pick(['moving', 'moving', 'moved', 'deleted', 'forgotten'])
             if (walk.oneIn(3, 'an election is unclean')) world.electUncleanly()
             if (walk.oneIn(3, 'a topic is created')) world.create(walk.pick(['t', 'u']))
+            await one.openProcess(world.metadata())
+          },
+        ],
+        'the broker is paused': [
+          2,
+          () => {
+            const seesSteps = walk.oneIn(2, 'it then receives each change separately')
+            world.own = { ...world.own, fenced: true }
+            const isUnclean = walk.oneIn(2, 'an election is unclean')
+            if (isUnclean) world.electUncleanly()
+            if (seesSteps) one.publish(world.metadata())
+            for (const topic of walk.some(world.with('hosted')))
+              Object.assign(topic, { fate: walk.pick(['moving', 'moved', 'deleted']), mayBeLastCopy: isUnclean })
+            if (seesSteps) one.publish(world.metadata())
+            world.own = { ...world.own, fenced: false, epoch: world.own.epoch + 1 }
+            one.publish(world.metadata())
+          },
+        ],
+        'an operator restores the directories of a removed topic': [
+          2,
+          async () => {
+            const topic = world.topics.find(({ isRemoved }) => isRemoved)
+            if (topic === undefined) return
+            await one.stop()
+            for (const name of [`${topic.name}-0`, `${topic.name}-1`]) {
+              const path = one.paths.map((path) => `${path}/${name}`).find((path) => !one.disk.exists(path))!
+              one.disk.makeDirectory(path)
+              beginPartitionMetadata(one.disk, path, topic.id)
+            }
+            Object.assign(topic, { isRemoved: false, isRestored: true })
             await one.openProcess(world.metadata())
           },
         ],

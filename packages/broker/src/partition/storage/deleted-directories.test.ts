@@ -5,7 +5,7 @@ import { seededRandom } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import { idOf, PartitionsFixture } from '../../testing/partitions-fixture.ts'
-import { areStrays, DeletedDirectories } from './deleted-directories.ts'
+import { DeletedDirectories } from './deleted-directories.ts'
 import { LogDirectory } from './log-directories.ts'
 import { RETRY_MS_MIN } from './offline-logs.ts'
 
@@ -229,17 +229,6 @@ test('removes a deleted partition from the checkpoints before renaming its direc
   assert.equal(one.text('/data/recovery-point-offset-checkpoint'), '0\n0\n')
   assert.equal(one.find('V').logEndOffset, 0)
 })
-
-for (const [name, isReloaded, spanReload, expected] of [
-  ['deletes logs whose deletion the broker has watched', false, [false, false], false],
-  ['preserves logs that a reloaded image lacks', true, [false, false], true],
-  ['preserves all logs if one was being opened during a reload', false, [false, true], true],
-] as const) {
-  test(name, () => {
-    const logs = spanReload.map((spansReload) => ({ spansReload }))
-    assert.equal(areStrays(logs, { isReloaded }), expected)
-  })
-}
 
 test('preserves all records of the replicas that are missing from reloaded metadata', async () => {
   const one = new PartitionsFixture()

@@ -44,17 +44,6 @@ interface RenameOptions {
   readonly areLogsOpen: boolean
 }
 
-/**
- * Whether the directories of logs that are removed together become strays. As at startup, a log does unless this broker has watched
- * its deletion. It has not if the image was reloaded, or if an earlier one was reloaded while the log was being opened.
- */
-export function areStrays(
-  logs: readonly { readonly spansReload: boolean }[],
-  image: { readonly isReloaded: boolean },
-): boolean {
-  return image.isReloaded || logs.some(({ spansReload }) => spansReload)
-}
-
 export class DeletedDirectories {
   readonly #options: DeletedDirectoriesOptions
   #closings: Promise<unknown> = Promise.resolve()

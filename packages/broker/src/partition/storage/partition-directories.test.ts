@@ -61,6 +61,7 @@ async function started({ copies = {}, newer, remembering = [], cordoned = [], lo
     isCordoned: ({ path }) => cordoned.includes(path),
     isLow: ({ path }) => low.includes(path),
     lineage: () => 0,
+    wasReplica: () => true,
     onStray: () => {},
   })
   directories.scan()
@@ -85,7 +86,7 @@ async function started({ copies = {}, newer, remembering = [], cordoned = [], lo
   /** The reasons in the log lines about stray directories. */
   const strays = () =>
     logger.lines.flatMap(
-      ({ message }) => /another topic id|known topic|reassigned|reloaded|incomplete|older/.exec(message)?.[0] ?? [],
+      ({ message }) => /another topic id|known topic|reassigned|disconnected|incomplete|older/.exec(message)?.[0] ?? [],
     )
   return { parts, disk, time, a, b, directories, place, paths, remembered, strays }
 }
@@ -248,7 +249,7 @@ test('a startup removes only deleted directories, and preserves every directory 
 
 for (const [isStray, renamed, left, strays] of [
   [false, `${B}.#-delete`, [], []],
-  [true, STRAY_B, [STRAY_B], ['reloaded']],
+  [true, STRAY_B, [STRAY_B], ['disconnected']],
 ] as const) {
   test(`a removed replica becomes ${renamed}, and is ${isStray ? 'never deleted' : 'deleted after the delay'}`, async () => {
     const { parts, time, directories, paths, remembered, ...broker } = await started({

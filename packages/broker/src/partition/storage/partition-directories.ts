@@ -41,14 +41,14 @@ import { nullOnStorageFailure, unlessRejected } from './storage-failures.ts'
 import { NAME_LENGTH_MAX, strayName } from './stray-rules.ts'
 
 const IF_OBSOLETE =
-  'It is removed once the metadata proves that it is obsolete. Otherwise "ottla broker strays" lists it, and can remove it'
+  'It is removed only if it was a replica of this broker, and the metadata proves that it is obsolete. Otherwise "ottla broker strays" lists it, and can remove it'
 
 /** The reasons for renaming a directory to `-stray`. */
 const STRAY_REASONS = {
   unknown: `Renamed a partition directory that does not belong to any known topic. ${IF_OBSOLETE}`,
-  other: `Renamed a partition directory because its partition.metadata has another topic id than the known topic of that name. Either the topic was recreated, or the files were copied from another cluster: to import those, keep the partition.metadata that this broker has written. ${IF_OBSOLETE}`,
+  other: `Renamed a partition directory because its partition.metadata has another topic id than the known topic of that name. Either the topic was recreated, or the files were copied from a backup or another cluster: to import those, keep the partition.metadata that this broker has written. ${IF_OBSOLETE}`,
   moved: `Renamed the directory of a partition that was reassigned to other brokers. ${IF_OBSOLETE}`,
-  reloaded: `Renaming the directory of a replica that is missing from the reloaded metadata. Either it was deleted while this broker was disconnected, or the metadata store was restored. ${IF_OBSOLETE}`,
+  absent: `Renaming the directory of a replica that is missing from the metadata. Either it was deleted or moved while this broker was disconnected, or the metadata store was restored. ${IF_OBSOLETE}`,
   future: `Renamed the incomplete copy of a moving replica that this broker no longer hosts. ${IF_OBSOLETE}`,
   older:
     'Found two directories for one partition and renamed the older one. Its records are preserved; remove it with "ottla broker strays" once the partition has a leader and no records are missing',
@@ -78,6 +78,8 @@ export interface PartitionDirectoriesOptions {
   readonly isLow: (directory: LogDirectory) => boolean
   /** The lineage of the latest image. See stray-rules.ts. */
   readonly lineage: () => number | null
+  /** Whether this broker had the replica when it last ran. */
+  readonly wasReplica: (topicId: string, index: number) => boolean
   /** Called when a directory has been renamed to `-stray`. */
   readonly onStray: () => void
 }
@@ -120,6 +122,11 @@ export function directoryName({ topicName, index }: PartitionName): string {
   return `${topicName}-${index}`
 }
 
+function partitionOf(name: string): PartitionName {
+  const [, topicName, index] = PARTITION_DIRECTORY.exec(name)!
+  return { topicName: topicName!, index: Number(index) }
+}
+
 export class PartitionDirectories {
   readonly #options: PartitionDirectoriesOptions
   /** Directories that were found at startup and that no partition has claimed yet. */
@@ -133,6 +140,8 @@ export class PartitionDirectories {
   readonly #deletedBefore = new Set<string>()
   /** The names of directories that were found at startup, and whose logs this process has not opened. */
   readonly #asFound = new Set<string>()
+  /** The log directory in which startup has found each name, or null if several have it. Emptied by `renameStrays`. */
+  readonly #soleHolders = new Map<string, LogDirectory | null>()
   /** The summaries of the logs whose files have changed between the clean shutdown and the startup. */
   readonly #outdated = new Map<string, LogSummary>()
   /** The log directories chosen for new partitions whose logs have not been opened yet. The partition directories may not exist yet. */
@@ -188,7 +197,8 @@ export class PartitionDirectories {
     )
     for (const future of stray) {
       const partition = directoryName(future)
-      const renamedTo = `${future.directory.path}/${this.#formerName(future.directory, partition)}`
+      const isOwn = !future.directory.isStale && this.#options.wasReplica(future.topicId, future.index)
+      const renamedTo = this.#strayPath(future.directory, partition, { isOwn })
       if (nullOnStorageFailure(() => this.#options.disk.rename(future.path, renamedTo)) === null) continue
       this.#logStray('future', { partition, renamedTo })
     }
@@ -288,7 +298,7 @@ export class PartitionDirectories {
       const isOther = owners.get(holder) !== topicId && owners.get(holder) !== null
       const origins = isOther && own === undefined ? this.#originsOf(holder, partition) : []
       for (const one of [...origins, holder]) await unlessRejected(forget(one, partition))
-      this.#renameStray(holder, name, isOther ? 'other' : 'older')
+      this.#renameStray(holder, name, { reason: isOther ? 'other' : 'older', owner: owners.get(holder)! })
       await holder.syncNames()
     }
     const others = directories.filter((one) => one !== own)
@@ -438,8 +448,7 @@ export class PartitionDirectories {
    */
   async renameStrays(isTopic: (id: string) => boolean): Promise<void> {
     const forgetting = Array.from(this.#unclaimed, ([name, holders]) => {
-      const [, topicName, index] = PARTITION_DIRECTORY.exec(name)!
-      const partition = { topicName: topicName!, index: Number(index) }
+      const partition = partitionOf(name)
       const origins = holders.flatMap((one) => this.#originsOf(one, partition))
       return [...origins, ...holders].map((one) => unlessRejected(forget(one, partition)))
     })
@@ -450,6 +459,7 @@ export class PartitionDirectories {
       for (const one of directories) if (!this.#tryRenameStray(one, name, isTopic)) failed.add(one)
     }
     this.#unclaimed.clear()
+    this.#soleHolders.clear()
     await Promise.all(
       Array.from(holders, (one) => unlessRejected(one.syncNames()).then((done) => done === null && failed.add(one))),
     )
@@ -465,7 +475,7 @@ export class PartitionDirectories {
   #tryRenameStray(directory: LogDirectory, name: string, isTopic: (id: string) => boolean): boolean {
     try {
       const owner = this.#ownerOf(`${directory.path}/${name}`)
-      this.#renameStray(directory, name, owner !== null && isTopic(owner) ? 'moved' : 'unknown')
+      this.#renameStray(directory, name, { reason: owner !== null && isTopic(owner) ? 'moved' : 'unknown', owner })
       return true
     } catch (error) {
       if (!(error instanceof DiskError)) throw error
@@ -522,8 +532,10 @@ export class PartitionDirectories {
     this.#chosen.delete(name)
     const others = this.#unclaimed.get(name)?.filter((one) => one !== directory)
     if (others !== undefined) this.#unclaimed.set(name, others)
-    const renamedTo = `${directory.path}/${isStray ? this.#formerName(directory, name) : this.#suffixed(name, 'delete')}`
-    if (isStray) this.#logStray('reloaded', { partition: name, renamedTo })
+    const renamedTo = isStray
+      ? this.#strayPath(directory, name, { isOwn: true })
+      : `${directory.path}/${this.#suffixed(name, 'delete')}`
+    if (isStray) this.#logStray('absent', { partition: name, renamedTo })
     return { directory, name, log, renamedTo, isStray }
   }
 
@@ -573,6 +585,7 @@ export class PartitionDirectories {
   #claimable(name: string, directory: LogDirectory): void {
     this.#unclaimed.set(name, [...(this.#unclaimed.get(name) ?? []), directory])
     this.#asFound.add(name)
+    this.#soleHolders.set(name, this.#soleHolders.has(name) ? null : directory)
     this.#namesIn(directory).add(name)
   }
 
@@ -581,9 +594,15 @@ export class PartitionDirectories {
    * write may have failed on a full disk, which is safe: renaming needs no space, and the checkpoints are written before the name is
    * reused.
    */
-  #renameStray(directory: LogDirectory, name: string, reason: keyof typeof STRAY_REASONS): void {
-    const newName = reason === 'older' ? this.#suffixed(name, 'stray') : this.#formerName(directory, name)
-    const renamedTo = `${directory.path}/${newName}`
+  #renameStray(
+    directory: LogDirectory,
+    name: string,
+    { reason, owner }: { readonly reason: keyof typeof STRAY_REASONS; readonly owner: string | null },
+  ): void {
+    // An operator may have restored the whole log directory, or have added this partition's directory.
+    const mayBeOwn = reason !== 'older' && !directory.isStale && this.#soleHolders.get(name) === directory
+    const isOwn = mayBeOwn && owner !== null && this.#options.wasReplica(owner, partitionOf(name).index)
+    const renamedTo = this.#strayPath(directory, name, { isOwn })
     this.#options.disk.rename(`${directory.path}/${name}`, renamedTo)
     this.#namesIn(directory).delete(name)
     this.#logStray(reason, { partition: name, renamedTo })
@@ -603,11 +622,12 @@ export class PartitionDirectories {
     return name.slice(0, NAME_LENGTH_MAX - suffix.length) + suffix
   }
 
-  /** The name for the stray of a former replica. */
-  #formerName(directory: LogDirectory, name: string): string {
-    const [, topicName, index] = PARTITION_DIRECTORY.exec(name)!
+  /** Only the stray of this broker's own replica gets a name that allows its automatic removal. */
+  #strayPath(directory: LogDirectory, name: string, { isOwn }: { readonly isOwn: boolean }): string {
+    if (!isOwn) return `${directory.path}/${this.#suffixed(name, 'stray')}`
+    const { topicName, index } = partitionOf(name)
     const lineage = this.#options.lineage() === null ? null : this.#lineages.of(directory)
-    return strayName(topicName!, { index: Number(index), lineage }, this.#unique())
+    return `${directory.path}/${strayName(topicName, { index, lineage }, this.#unique())}`
   }
 
   #unique(): string {

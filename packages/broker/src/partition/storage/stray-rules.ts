@@ -1,8 +1,8 @@
 /**
  * Pure functions that name a stray, and decide whether it may be removed. A stray is a partition directory that no replica uses.
  *
- * Invariant: a broker removes a stray by itself only if the metadata proves one of two things. Absence from the metadata proves nothing,
- * because the metadata may have been restored.
+ * Invariant: a broker removes a stray by itself only if it was that broker's own replica, and the metadata proves one of two things.
+ * Absence from the metadata proves nothing, because the metadata may have been restored.
  *
  * 1. The topic was deleted: it has a tombstone.
  * 2. The partition has moved: all its replicas are alive and in sync, and they descend from this copy. They do if the lineage has not
@@ -37,8 +37,23 @@ export type StrayReason =
   | 'unknown-partition'
   /** The stray may have records that the partition's replicas lack. */
   | 'other-lineage'
-  /** An earlier release or an operator has left the stray, or it is the older of two copies. */
+  /** The stray is not known to have been this broker's replica. An operator may have restored it from a backup. */
   | 'unknown-origin'
+
+/**
+ * Whether the cluster may have made the changes between two images without this broker, as if it had been down: the broker was fenced, or
+ * has missed the steps. The replicas that such a change removes become strays, as they would at a restart.
+ */
+export function wasAbsent(
+  brokerId: number,
+  { before, image }: { readonly before: MetadataImage; readonly image: MetadataImage },
+): boolean {
+  const own = image.brokers.get(brokerId)
+  const isUnregistered = own === undefined && image.brokers.size > 0
+  return (
+    image.isReloaded || isUnregistered || own?.fenced === true || own?.epoch !== before.brokers.get(brokerId)?.epoch
+  )
+}
 
 export function lineageOf({ history, uncleanElectionRevision }: MetadataImage): number | null {
   const { markedSince, revisionOffset } = history

@@ -200,6 +200,7 @@ export class LogProcess {
     }
     this.#partitions = new Partitions({
       cluster: noCluster(),
+      wasReplica: () => false,
       brokerId: 1,
       disk,
       directories: this.#directories,
