@@ -137,7 +137,7 @@ export class Log {
       },
       (error) => writer.fail('create', error),
     )
-    if (parts.isRecovered || parts.isFirstSegmentEntryUnsynced) writer.unsynced.shareNextRound()
+    if (parts.isRecovered) writer.unsynced.shareNextRound()
     // Fsync the directory after recovery, because renames made by the killed process may not be durable yet.
     if (parts.isRecovered) writer.unsynced.namesChanged()
     if (!parts.isOwnerDurable || this.bytes === 0) writer.unsynced.ownerChanged()

@@ -87,7 +87,7 @@ export class UnsyncedFiles {
     this.#areNamesChanged = true
   }
 
-  /** Lets the next round share a sync of the file system, because it completes the log's creation, recovery or close. */
+  /** Lets the next round share a sync of the file system, because it completes the log's recovery or close. */
   shareNextRound(): void {
     this.#mayShare = true
   }

@@ -1,6 +1,6 @@
 /**
  * Lets a burst of fsyncs in one log directory share syncs of the whole file system, as a group commit. Thousands of logs cause such a burst
- * when they are created, closed or recovered together. Callers wait for each step as they do for an fsync, so their order of writes holds.
+ * when they are recovered or closed together. Callers wait for each step as they do for an fsync, so their order of writes holds.
  *
  * Invariant: a request succeeds without its own fsync only if a sync of its file system began after the request, no writeback on that file
  * system has failed since the broker opened its logs, and the file has no earlier writeback error. In any doubt, it gets its fsync.
@@ -38,6 +38,8 @@ export interface SharedSyncsOptions {
   readonly fileSystem: FileSystemSync
   readonly clock: Clock
   readonly timers: Timers
+  /** Whether the broker serves clients. Nothing is shared then, because all fsyncs would queue behind the pages of other programs. */
+  readonly isServing?: () => boolean
   readonly limits?: SharedSyncLimits | undefined
 }
 
@@ -88,8 +90,8 @@ export class SharedSyncs {
   }
 
   get #isAvailable(): boolean {
-    const { fileSystem, clock } = this.#options
-    return fileSystem.isUsable && !this.#isOverdue && clock.monotonicMs() >= this.#pauseEndMs
+    const { fileSystem, clock, isServing } = this.#options
+    return !isServing?.() && fileSystem.isUsable && !this.#isOverdue && clock.monotonicMs() >= this.#pauseEndMs
   }
 
   /** Returns whether a burst is in progress that is large enough to share. */

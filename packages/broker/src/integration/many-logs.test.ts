@@ -12,7 +12,7 @@ const PARTITIONS = 400
 /** The beginning of a burst has its own fsyncs, and so have the checkpoints. */
 const SYNCS_MAX = 250
 
-test('new logs, a recovery and a shutdown each need fewer syncs than there are logs, and lose no record', async () => {
+test('a recovery and a shutdown each need fewer syncs than there are logs, and lose no record', async () => {
   const time = new FakeTime({ wallMs: NOW_MS })
   let syncCount = 0
   const delayMs = (): number => 1 + (syncCount++ % 2)
@@ -33,13 +33,13 @@ test('new logs, a recovery and a shutdown each need fewer syncs than there are l
   const options = { time, disk, hasSyncfs: true, settings: { 'log.journal': 'true' } }
   const first = await BrokerFixture.start(options)
   const start = () => BrokerFixture.start({ ...options, content: first.content })
-  await counted('new logs', async () => {
+  {
     using client = await first.connect({ allowsDelay: true })
     const topics = [{ name: 't', numPartitions: PARTITIONS, replicationFactor: 1, assignments: [], configs: [] }]
     await time.until(client.request(CreateTopics, 7, { topics, timeoutMs: 30_000 }))
     await time.run(200)
-    await write(first, 0)
-  })
+  }
+  await write(first, 0)
   await write(first, 1)
 
   // The broker can write nothing while it ends, as if the power had failed now.
@@ -56,19 +56,19 @@ test('new logs, a recovery and a shutdown each need fewer syncs than there are l
   await write(third, 3)
 })
 
-test('logs that roll together wait for no sync of the file system', async () => {
+test('a serving broker never syncs the file system, although many logs are created, written and rolled together', async () => {
   await using fixture = await BrokerFixture.start({ hasSyncfs: true, settings: { 'log.dirs': '/data' } })
   const { time, disk } = fixture
-  await fixture.createTopic(await fixture.connect(), 't', { partitions: 64, configs: { 'segment.ms': '1000' } })
+  disk.holdSyncs('/data/meta.properties')
+  await fixture.createTopic(await fixture.connect(), 't', { partitions: 200, configs: { 'segment.ms': '1000' } })
   using client = await fixture.connect({ allowsDelay: true })
   for (let round = 0; round < 3; round++) {
     const records = batchOf({ records: [{ timestampMs: NOW_MS + round * 2000 }] })
-    const partitionData = Array.from({ length: 64 }, (_, index) => ({ index, records }))
+    const partitionData = Array.from({ length: 200 }, (_, index) => ({ index, records }))
     const request = { acks: -1, timeoutMs: 30_000, topicData: [{ name: 't', partitionData }] }
     await time.until(client.request(Produce, 9, request))
-    assert.equal(disk.list('/data/t-63').filter(({ name }) => name.endsWith('.log')).length, round + 1)
+    assert.equal(disk.list('/data/t-199').filter(({ name }) => name.endsWith('.log')).length, round + 1)
     assert.equal(disk.waitingSyncs, 0)
-    disk.holdSyncs('/data/meta.properties')
   }
   disk.releaseSyncs()
 })

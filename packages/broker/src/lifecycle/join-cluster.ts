@@ -179,9 +179,11 @@ export async function openLogs({
   // The switch of sendfile covers these calls too, because all need a child process under a system call filter.
   const usesFfi = current.config.boolean('socket.sendfile.enable')
   const writeback = usesFfi ? afterLogs.use(ports.openWriteback?.()) : undefined
+  let areLogsOpen = false
+  const isServing = (): boolean => areLogsOpen && !partitions.isClosing
   for (const { path } of usesFfi ? directories : []) {
     const fileSystem = afterLogs.use(ports.openFileSystemSync?.(`${path}/${META_PROPERTIES_NAME}`))
-    if (fileSystem) storage.syncs.shareBursts(path, { ...ports, fileSystem, limits: ports.sharedSyncLimits })
+    if (fileSystem) storage.syncs.shareBursts(path, { ...ports, fileSystem, isServing, limits: ports.sharedSyncLimits })
   }
   const isOn = current.config.boolean('log.journal')
   const journal = { ...ports, ...ports.journalLimits, isOn, directories, writeback }
@@ -198,6 +200,7 @@ export async function openLogs({
   // Cleanly closed logs open quickly. Interrupting that would make the next startup an unclean one.
   const areClean = directories.every(({ wasCleanlyStopped }) => wasCleanlyStopped)
   await (areClean ? partitions.opened() : lifetime.step(partitions.opened()))
+  areLogsOpen = true
   ports.probes?.reach('broker.logs-opened')
   await partitions.renameStrays()
   partitions.health.keepCheckpoints(current.config.int('log.flush.offset.checkpoint.interval.ms'))
