@@ -55,15 +55,21 @@ export class OfflineLogs {
   }
 
   failed(key: string): void {
-    const nowMs = this.#options.clock.monotonicMs()
     const before = this.#failures.get(key)
+    // Each change of the topic's metadata causes an extra attempt. A few elections must not raise the backoff to its maximum.
+    const isRetryScheduled = before?.isOffline === true && Number.isFinite(before.atMs)
+    if (!isRetryScheduled) this.#scheduleRetry(key, before)
+    this.#options.onFailed()
+  }
+
+  #scheduleRetry(key: string, before: Failures | undefined): void {
+    const nowMs = this.#options.clock.monotonicMs()
     if (before?.isOffline !== true) this.#offlineCount++
     const isForgotten = before === undefined || (!before.isOffline && nowMs - before.atMs >= FORGOTTEN_AFTER_MS)
     const count = isForgotten ? 1 : before.count + 1
     const waitMs = exponentialBackoffMs(count, { firstMs: RETRY_MS_MIN, maxMs: RETRY_MS_MAX })
     this.#failures.set(key, { count, isOffline: true, atMs: nowMs + waitMs })
     this.#keepTime()
-    this.#options.onFailed()
   }
 
   markOnline(key: string): void {
