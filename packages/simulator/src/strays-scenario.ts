@@ -99,11 +99,13 @@ class StraysRun {
     const path = `${DATA_DIRECTORY}/mistaken-0`
     const disk = cluster.disk(AWAY)
     const files = disk.list(path).map(({ name }) => ({ name, bytes: disk.readFile(`${path}/${name}`)! }))
-    await cluster.startBroker(AWAY)
+    const seesDeletion = this.#trial.has('sees-deletion')
+    if (seesDeletion) await cluster.startBroker(AWAY)
+    else await cluster.time.run(REST_MS)
     await this.#accepted((client) => deleteTopics(client, ['mistaken']))
     await cluster.time.run(REST_MS)
-    await cluster.stopBroker(AWAY)
-    if (this.#trial.has('whole-disk')) cluster.replaceDisk(AWAY, { isRestored: true })
+    if (seesDeletion) await cluster.stopBroker(AWAY)
+    if (seesDeletion && this.#trial.has('whole-disk')) cluster.replaceDisk(AWAY, { isRestored: true })
     else {
       disk.makeDirectory(path)
       for (const { name, bytes } of files) disk.replaceFile(`${path}/${name}`, bytes)

@@ -599,13 +599,21 @@ export class PartitionDirectories {
     name: string,
     { reason, owner }: { readonly reason: keyof typeof STRAY_REASONS; readonly owner: string | null },
   ): void {
-    // An operator may have restored the whole log directory, or have added this partition's directory.
-    const mayBeOwn = reason !== 'older' && !directory.isStale && this.#soleHolders.get(name) === directory
-    const isOwn = mayBeOwn && owner !== null && this.#options.wasReplica(owner, partitionOf(name).index)
+    const isOwn = reason !== 'older' && owner !== null && this.#wasOwn(directory, name, { topicId: owner })
     const renamedTo = this.#strayPath(directory, name, { isOwn })
     this.#options.disk.rename(`${directory.path}/${name}`, renamedTo)
     this.#namesIn(directory).delete(name)
     this.#logStray(reason, { partition: name, renamedTo })
+  }
+
+  /** Whether the previous run has left this directory as its replica. An operator may have added or replaced it, or restored the disk. */
+  #wasOwn(directory: LogDirectory, name: string, { topicId }: { readonly topicId: string }): boolean {
+    const { disk, wasReplica } = this.#options
+    if (directory.isStale || this.#soleHolders.get(name) !== directory) return false
+    const log = directory.remembered.get(name)
+    const isChanged =
+      log !== undefined && !isSameStamp(stampOf(disk, `${directory.path}/${name}`, log.summary), log.stamp)
+    return !isChanged && wasReplica(topicId, partitionOf(name).index)
   }
 
   #logStray(reason: keyof typeof STRAY_REASONS, fields: { partition: string; renamedTo: string }): void {
