@@ -159,7 +159,7 @@ test('preserves batch order if a new producer’s first batch is rejected during
   assert.equal(await send(0), 'NOT_LEADER_OR_FOLLOWER')
   cluster.objects.isDown = false
   await retryUntilRecovered(w, send)
-  assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
+  assert.deepEqual([await send(1), await send(0), await send(1)], ['NOT_LEADER_OR_FOLLOWER', 'NONE', 'NONE'])
   assert.deepEqual(await w.read(), ['0', '1'])
 })
 
@@ -177,7 +177,7 @@ test('preserves batch order if a diskless batch is rejected after its upload', a
   await cluster.time.until(stopped)
   await cluster.startBroker(1)
   await cluster.time.untilTrue(() => w.held(2).image.isr.length === 2)
-  assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
+  assert.deepEqual([await send(1), await send(0), await send(1)], ['NOT_LEADER_OR_FOLLOWER', 'NONE', 'NONE'])
 })
 
 test('preserves batch order if the first batch is rejected before transaction verification', async () => {
@@ -208,7 +208,7 @@ test('preserves batch order if the first batch is rejected before transaction ve
   assert.equal(await send(0), 'NOT_LEADER_OR_FOLLOWER')
   cluster.objects.isDown = false
   await retryUntilRecovered(w, send)
-  assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
+  assert.deepEqual([await send(1), await send(0), await send(1)], ['NOT_LEADER_OR_FOLLOWER', 'NONE', 'NONE'])
 })
 
 test('preserves batch order if the first batch is rejected while the leader has no broker session', async (t) => {
@@ -218,7 +218,7 @@ test('preserves batch order if the first batch is rejected while the leader has 
   const abandoned = t.mock.getter(w.held(1).leaderRole!, 'isAbandoned', () => true)
   assert.equal(await send(0), 'NOT_LEADER_OR_FOLLOWER')
   abandoned.mock.restore()
-  assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
+  assert.deepEqual([await send(1), await send(0), await send(1)], ['NOT_LEADER_OR_FOLLOWER', 'NONE', 'NONE'])
 })
 
 test('a rejected retry does not block a producer after its producer state has expired', async () => {

@@ -174,7 +174,7 @@ for (const isDisabled of [false, true]) {
     if (isDisabled) await admin.request(AlterConfigs, 2, { resources, validateOnly: false })
     await fixture.time.run(100)
     lookup.reject(new Error('unavailable'))
-    assert.deepEqual(await fixture.time.until(first), ['KAFKA_STORAGE_ERROR -1', 'OUT_OF_ORDER_SEQUENCE_NUMBER -1'])
+    assert.deepEqual(await fixture.time.until(first), ['KAFKA_STORAGE_ERROR -1', 'NOT_LEADER_OR_FOLLOWER -1'])
     isAvailable = true
     assert.deepEqual(await fixture.time.until(sendBoth()), ['NONE 0', 'NONE 1'])
   })
@@ -206,9 +206,9 @@ test('a new producer’s batches are not reordered if the leader is reelected wh
   partition.update({ ...image, leader: -1, leaderEpoch: image.leaderEpoch + 1 })
   partition.update({ ...image, leaderEpoch: image.leaderEpoch + 2 })
   lookups[1]!.resolve(null)
-  assert.deepEqual([await receive(), await receive()], ['KAFKA_STORAGE_ERROR -1', 'OUT_OF_ORDER_SEQUENCE_NUMBER -1'])
+  assert.deepEqual([await receive(), await receive()], ['KAFKA_STORAGE_ERROR -1', 'NOT_LEADER_OR_FOLLOWER -1'])
   isAvailable = true
   for (const sequence of [2, 0, 1]) send(sequence)
   const retried = [await receive(), await receive(), await receive()]
-  assert.deepEqual(retried, ['OUT_OF_ORDER_SEQUENCE_NUMBER -1', 'NONE 0', 'NONE 1'])
+  assert.deepEqual(retried, ['NOT_LEADER_OR_FOLLOWER -1', 'NONE 0', 'NONE 1'])
 })

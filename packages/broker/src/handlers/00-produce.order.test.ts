@@ -1,22 +1,15 @@
 /** Tests that a producer's second batch does not overtake the first, whatever has rejected the first. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorName } from '@ottla/protocol'
-import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
-import { BrokerFixture, batchOf, produceError, produceRequest } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, produceError } from '../testing/broker-fixture.ts'
 import { ProduceFixture } from '../testing/produce-fixture.ts'
-import type { RawClient } from '../testing/raw-client.ts'
 
-const OUT_OF_ORDER = 'OUT_OF_ORDER_SEQUENCE_NUMBER'
+const HELD_BACK = 'NOT_LEADER_OR_FOLLOWER'
 
 function batch(baseSequence: number, rest = {}): Buffer {
   return batchOf({ producerId: 7, producerEpoch: 0, baseSequence, ...rest })
-}
-
-async function nextError(client: RawClient): Promise<string> {
-  return errorName((await client.receive(Produce, 12))!.responses[0]!.partitionResponses[0]!.errorCode)
 }
 
 for (const version of [12, 13]) {
@@ -30,7 +23,7 @@ for (const version of [12, 13]) {
     fixture.elect('t-0', 2)
     assert.deepEqual(await send('t-0', batch(0)), ['NOT_LEADER_OR_FOLLOWER'])
     fixture.elect('t-0', 1)
-    assert.deepEqual(await send('t-0', batch(1)), [OUT_OF_ORDER])
+    assert.deepEqual(await send('t-0', batch(1)), [HELD_BACK])
     assert.deepEqual(await send('t-1', batch(1)), [1], 'Another partition is not affected')
     assert.deepEqual([await send('t-0', batch(0)), await send('t-0', batch(1))], [[1], [2]])
   })
@@ -44,8 +37,8 @@ test('a topic that another producer has reached first waits for the batch that f
   await fixture.createTopic(second, 't')
   assert.equal(await produceError(second, batchOf()), 'NONE')
   const errors = []
-  for (const sequence of [1, 1, 0, 1]) errors.push(await produceError(first, batch(sequence)))
-  assert.deepEqual(errors, [OUT_OF_ORDER, OUT_OF_ORDER, 'NONE', 'NONE'])
+  for (const sequence of [1, 2, 0, 1]) errors.push(await produceError(first, batch(sequence)))
+  assert.deepEqual(errors, [HELD_BACK, HELD_BACK, 'NONE', 'NONE'])
   const afterGivingUp = batch(0, { producerId: 8, producerEpoch: 1 })
   assert.equal(await produceError(first, afterGivingUp), 'NONE', 'A producer that gives up continues in a new epoch')
 })
@@ -63,7 +56,7 @@ test('a disk that is freed again waits for the batch that its reserve has reject
     await fixture.time.run(2_000)
     for (const sequence of sequences) errors.push(await produceError(client, batch(sequence)))
   }
-  assert.deepEqual(errors, ['NONE', 'KAFKA_STORAGE_ERROR', OUT_OF_ORDER, 'NONE', 'NONE'])
+  assert.deepEqual(errors, ['NONE', 'KAFKA_STORAGE_ERROR', HELD_BACK, 'NONE', 'NONE'])
 })
 
 test('the parts of a batch that was too large are stored before the next batch', async () => {
@@ -73,19 +66,22 @@ test('the parts of a batch that was too large are stored before the next batch',
   await produceError(client, batchOf())
   const half = { value: Buffer.alloc(600) }
   const parts = [0, 1].map((sequence) => batch(sequence, { records: [half] }))
-  for (const one of [batch(0, { records: [half, half] }), batch(2)]) client.send(Produce, 12, produceRequest(one))
-  const errors = [await nextError(client), await nextError(client)]
-  for (const one of [...parts, batch(2)]) errors.push(await produceError(client, one))
-  assert.deepEqual(errors, ['MESSAGE_TOO_LARGE', OUT_OF_ORDER, 'NONE', 'NONE', 'NONE'])
+  const errors = [await produceError(client, batch(0, { records: [half, half] }))]
+  // The response takes this long to reach the producer.
+  await fixture.time.run(200)
+  for (const one of [batch(2), ...parts, batch(2)]) errors.push(await produceError(client, one))
+  assert.deepEqual(errors, ['MESSAGE_TOO_LARGE', HELD_BACK, 'NONE', 'NONE', 'NONE'])
 })
 
-test('a producer that abandons a batch that was too large continues at once', async () => {
+test('a producer that abandons a batch that was too large continues after two retries', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't', { configs: { 'max.message.bytes': '1000' } })
   const half = { value: Buffer.alloc(600) }
   assert.equal(await produceError(client, batch(0, { records: [half, half] })), 'MESSAGE_TOO_LARGE')
-  assert.equal(await produceError(client, batch(2)), 'NONE')
+  const errors = []
+  for (const sequence of [2, 2, 2, 3]) errors.push(await produceError(client, batch(sequence)))
+  assert.deepEqual(errors, [HELD_BACK, HELD_BACK, 'NONE', 'NONE'])
 })
 
 for (const connection of ['idle', 'busy', 'closed']) {
@@ -95,8 +91,10 @@ for (const connection of ['idle', 'busy', 'closed']) {
     assert.equal(await produceError(client, batch(0)), 'UNKNOWN_TOPIC_OR_PARTITION')
     for (const topic of ['t', 'u']) await fixture.createTopic(other, topic)
     if (connection === 'closed') client[Symbol.dispose]()
-    if (connection !== 'busy') await fixture.time.run(3_100)
-    else for (let count = 0; count < 150; count++) await produceError(client, batchOf(), { topic: 'u' })
+    for (let count = 0; count < 31; count++) {
+      await fixture.time.run(100)
+      if (connection === 'busy') await produceError(client, batchOf(), { topic: 'u' })
+    }
     assert.equal(await produceError(connection === 'closed' ? other : client, batch(1)), 'NONE')
   })
 }
@@ -110,9 +108,9 @@ test('a batch that a quota has delayed for a long time does not overtake the rej
   const startMs = fixture.time.monotonicMs()
   const large = batch(0, { records: [{ value: Buffer.alloc(30_000) }] })
   assert.equal(await fixture.time.until(produceError(client, large)), 'UNKNOWN_TOPIC_OR_PARTITION')
-  client.send(Produce, 12, produceRequest(batch(1)))
+  const delayed = produceError(client, batch(1))
   await fixture.createTopic(admin, 't')
-  assert.equal(await fixture.time.until(nextError(client)), OUT_OF_ORDER)
+  assert.equal(await fixture.time.until(delayed), HELD_BACK)
   assert.ok(fixture.time.monotonicMs() - startMs > 10_000)
 })
 

@@ -262,7 +262,7 @@ test('a new producer’s second batch is not appended if the upload of its first
   await fixture.time.run(2)
   const second = produceOne(other, batches[1]!)
   const errors = (await fixture.time.until(Promise.all([first, second]))).map(({ errorCode }) => errorName(errorCode))
-  assert.deepEqual(errors, ['KAFKA_STORAGE_ERROR', 'OUT_OF_ORDER_SEQUENCE_NUMBER'])
+  assert.deepEqual(errors, ['KAFKA_STORAGE_ERROR', 'NOT_LEADER_OR_FOLLOWER'])
   for (const batch of batches) {
     assert.equal(errorName((await fixture.time.until(produceOne(client, batch))).errorCode), 'NONE')
   }

@@ -629,8 +629,8 @@ test('the backup of a diskless log has the records instead of the references', a
 
 for (const [what, outcomes] of [
   ['succeeds', ['appended', 'appended']],
-  ['fails', ['KAFKA_STORAGE_ERROR', 'OUT_OF_ORDER_SEQUENCE_NUMBER']],
-  ['ends during a recovery', ['NOT_LEADER_OR_FOLLOWER', 'OUT_OF_ORDER_SEQUENCE_NUMBER']],
+  ['fails', ['KAFKA_STORAGE_ERROR', 'NOT_LEADER_OR_FOLLOWER']],
+  ['ends during a recovery', ['NOT_LEADER_OR_FOLLOWER', 'NOT_LEADER_OR_FOLLOWER']],
 ] as const) {
   test(`if the upload of a diskless batch ${what}, it and its successor are ${outcomes.join(' and ')}`, async () => {
     const uploads: StoringBatch[] = []

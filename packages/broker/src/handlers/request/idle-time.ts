@@ -1,11 +1,8 @@
 /**
  * Measures how long a connection has been idle in total: all requests were answered, and the broker was ready for the next one. Time in
  * which the broker has held, throttled or still been receiving a request does not count, so a pipelined request arrives after little idle
- * time, however late it is handled.
+ * time, however late it is handled. A stall of the whole process does count.
  */
-
-/** A busy client that awaits each response hardly pauses, so each of its pauses counts as at least this long. */
-const PAUSE_MS_MIN = 20
 
 export class IdleTime {
   #endedMs = 0
@@ -21,6 +18,6 @@ export class IdleTime {
   }
 
   totalMs(nowMs: number): number {
-    return this.#endedMs + (this.#sinceMs === null ? 0 : Math.max(nowMs - this.#sinceMs, PAUSE_MS_MIN))
+    return this.#endedMs + (this.#sinceMs === null ? 0 : nowMs - this.#sinceMs)
   }
 }

@@ -140,7 +140,7 @@ test("a producer's second batch does not overtake its rejected first batch", asy
   const first = { ...OF_7, producerId: 0 }
   rejectedBatches.add(sentOf(first), 'KAFKA_STORAGE_ERROR')
   const results = [1, 0, 1].map((baseSequence) => summary(append({ ...first, baseSequence })))
-  assert.deepEqual(results, ['OUT_OF_ORDER_SEQUENCE_NUMBER', 2, 3])
+  assert.deepEqual(results, ['NOT_LEADER_OR_FOLLOWER', 2, 3])
 })
 
 /** Producer 7 has epoch 5, and its last marker came from coordinator epoch 3. */
@@ -263,7 +263,7 @@ test('a diskless batch does not overtake one whose upload has failed just before
   failed.onResult(new Error('The bucket is unreachable'))
   stored.onResult(stored.bytes)
   const results = await parts.finished(Promise.all(appends.map((one) => (one.kind === 'storing' ? one.result : one))))
-  assert.deepEqual(results.map(summary), ['KAFKA_STORAGE_ERROR', 'OUT_OF_ORDER_SEQUENCE_NUMBER'])
+  assert.deepEqual(results.map(summary), ['KAFKA_STORAGE_ERROR', 'NOT_LEADER_OR_FOLLOWER'])
 })
 
 test('a diskless batch is rejected if this broker has become a follower during its upload', async () => {

@@ -10,7 +10,7 @@ import type { ErrorName } from '@ottla/protocol'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { RejectedBatches, sentBatchOf } from './rejected-batches.ts'
 
-test('each log stores the batches of each producer in order, and never rejects the oldest one as out of order', async () => {
+test('each log stores the batches of each producer in order, and never holds back the oldest one', async () => {
   await eachWalk({ file: import.meta.url, count: IS_LONG_RUN ? 300 : 30 }, async (walk) => {
     let nowMs = 0
     const rejections = new RejectedBatches({ monotonicMs: () => nowMs })
@@ -28,6 +28,9 @@ test('each log stores the batches of each producer in order, and never rejects t
           next: 0,
           isKnown: false,
           idleMs: 0,
+          totalMs() {
+            return this.idleMs
+          },
         })),
       ),
     )
@@ -48,8 +51,7 @@ test('each log stores the batches of each producer in order, and never rejects t
       assert.ok(baseSequence !== oldest || fault !== null, `The oldest batch got ${error}`)
       // One producer names the topic, and the other gives its id.
       const topic = producerId === 5 ? topicName : topicId
-      const idleTime = { totalMs: () => stream.idleMs }
-      rejections.add(sentBatchOf({ buffer, at: 0 }, { topic, index, idleTime }), error)
+      rejections.add(sentBatchOf({ buffer, at: 0 }, { topic, index, idleTime: stream }), error)
     }
 
     await walk.take(

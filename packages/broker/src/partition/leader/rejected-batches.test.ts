@@ -12,6 +12,8 @@ interface Batch {
   /** The topic's id or name. The id of `t` is `T`, that of `u` is `U`, and so on. */
   readonly topic?: string
   readonly index?: number
+  /** Set for a batch on a second connection. */
+  readonly idleTime?: { totalMs(): number }
 }
 
 /** A rejection, a batch with its outcome, a topic's deletion, a new `producer.id.expiration.ms`, or idle or busy milliseconds that pass. */
@@ -24,7 +26,7 @@ type Step =
   | number
 
 const rejected = (sequence: number, rest = {}): Step => ({ sequence, error: 'KAFKA_STORAGE_ERROR', ...rest })
-const blocked = (sequence: number, rest = {}): Step => ({ sequence, outcome: 'OUT_OF_ORDER_SEQUENCE_NUMBER', ...rest })
+const blocked = (sequence: number, rest = {}): Step => ({ sequence, outcome: 'NOT_LEADER_OR_FOLLOWER', ...rest })
 const passes = (sequence: number, rest = {}): Step => ({ sequence, outcome: 'NONE', ...rest })
 const NO_PRODUCER = { producerId: -1, epoch: -1 }
 const TOO_LARGE = { error: 'MESSAGE_TOO_LARGE', count: 2 }
@@ -122,7 +124,30 @@ const CASES: [rule: string, ...Step[]][] = [
     blocked(2),
     passes(1),
   ],
-  ['a large batch blocks nothing once its connection was idle', rejected(0, TOO_LARGE), { idleMs: 1 }, passes(2)],
+  [
+    'a batch that is retried without its predecessor takes its place',
+    rejected(0),
+    blocked(1),
+    blocked(1),
+    blocked(2),
+    passes(1),
+  ],
+  [
+    'a retry behind its predecessor is still blocked',
+    rejected(0),
+    blocked(1),
+    rejected(0),
+    blocked(1),
+    rejected(0),
+    blocked(1),
+  ],
+  [
+    'a copy on another connection is no retry',
+    rejected(0),
+    blocked(1, { idleTime: BUSY }),
+    blocked(1),
+    blocked(1, { idleTime: BUSY }),
+  ],
 ]
 
 for (const [rule, ...steps] of CASES) {
@@ -144,7 +169,8 @@ for (const [rule, ...steps] of CASES) {
         const buffer = Buffer.concat([Buffer.alloc(3), batch])
         const partition = { topicId: topic.toUpperCase(), topicName: topic, index, log: { producers } }
         const outcome = 'error' in step ? step.error : (batches.admit(buffer, 3, partition)?.error ?? 'NONE')
-        if (outcome !== 'NONE') batches.add(sentBatchOf({ buffer, at: 3 }, { topic, index, idleTime }), outcome)
+        if (outcome !== 'NONE')
+          batches.add(sentBatchOf({ buffer, at: 3 }, { topic, index, idleTime: step.idleTime ?? idleTime }), outcome)
         if ('outcome' in step) return { ...step, outcome }
       }
       return step

@@ -4,7 +4,7 @@
  * stored after the first was rejected. The retry of the first would then be out of order, and librdkafka would report it as delivered.
  *
  * Invariant: no batch overtakes one behind which it was in flight, and which this broker has rejected with a retriable error, whether or
- * not it had the log at that time. The later batch gets OUT_OF_ORDER_SEQUENCE_NUMBER, as it would from a log that knows the producer.
+ * not it had the log at that time. The later batch gets NOT_LEADER_OR_FOLLOWER, so that a batch that is held back in error is only delayed.
  *
  * A batch that the producer sends after it has seen the rejection is accepted, as in Kafka, because aiokafka abandons a batch without
  * beginning a new epoch. The idle time of the rejected batch's connection distinguishes the two. Elapsed time would not, because a quota
@@ -35,6 +35,8 @@ const RETENTION_MS_MAX = 300_000
 /** No topic has a longer name. */
 const TOPIC_LENGTH_MAX = 249
 
+const OVERTAKES = 'An earlier batch of this producer was rejected, and must be retried first'
+
 /** Identifies a batch of an idempotent producer after its bytes have been released. */
 export interface SentBatch {
   /** The topic's id, or its name if the request has only that. */
@@ -52,6 +54,8 @@ interface Rejection extends Pick<SentBatch, 'topic' | 'epoch' | 'sequence' | 'id
   readonly rejectedMs: number
   /** No successor is in flight once the connection's idle time exceeds this. */
   readonly idleMsMax: number
+  /** The highest sequence that has been rejected on that connection since. */
+  lastSequence: number
 }
 
 export interface RejectedBatchesOptions {
@@ -113,11 +117,17 @@ export class RejectedBatches {
     const key = keyOf(batch)
     this.#removeExpired()
     const known = this.#find(key)
-    if (known !== undefined && (known.epoch > epoch || this.#blocks(known, batch))) return
+    if (known !== undefined && known.epoch > epoch) return
+    if (known !== undefined && this.#blocks(known, batch)) {
+      if (known.idleTime !== idleTime) return
+      // A successor that is retried without the earlier batch was not in flight behind it, and takes its place.
+      const isRetry = sequence <= known.lastSequence
+      known.lastSequence = sequence
+      if (!isRetry) return
+    }
     const rejectedMs = this.#clock.monotonicMs()
-    // Most clients abandon a batch that is too large, and send the next one at once.
-    const idleMsMax = idleTime.totalMs(rejectedMs) + (error === 'MESSAGE_TOO_LARGE' ? 0 : IDLE_MS_MAX)
-    this.#earliest.set(key, { topic, epoch, sequence, idleTime, rejectedMs, idleMsMax })
+    const idleMsMax = idleTime.totalMs(rejectedMs) + IDLE_MS_MAX
+    this.#earliest.set(key, { topic, epoch, sequence, idleTime, rejectedMs, idleMsMax, lastSequence: sequence })
   }
 
   /** Decides on a batch that the log's sequence check has passed. Returns null if it may be appended, and forgets the rejection then. */
@@ -131,7 +141,7 @@ export class RejectedBatches {
     const isOvertaking = keys.flatMap((key) => this.#find(key) ?? []).some((one) => this.#blocks(one, sent))
     // If the log has batches of the producer, its own sequence check has established the order.
     if (isOvertaking && !log.producers.remembersBatchesOf(producerId))
-      return rejectBatch('OUT_OF_ORDER_SEQUENCE_NUMBER')
+      return rejectBatch('NOT_LEADER_OR_FOLLOWER', OVERTAKES)
     for (const key of keys) if (sent.epoch >= (this.#earliest.get(key)?.epoch ?? Infinity)) this.#earliest.delete(key)
     return null
   }
@@ -152,7 +162,7 @@ export class RejectedBatches {
 
   /**
    * Whether the batch must wait for the retry of the rejected one. Once a producer's state can have expired, another broker may have stored
-   * that retry although the log does not know the producer. The batch would then be the producer's oldest, whose rejection is fatal.
+   * that retry although the log does not know the producer.
    */
   #blocks(rejection: Rejection, { epoch, sequence }: Pick<SentBatch, 'epoch' | 'sequence'>): boolean {
     if (epoch !== rejection.epoch || sequence <= rejection.sequence) return false

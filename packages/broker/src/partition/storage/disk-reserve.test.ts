@@ -94,7 +94,7 @@ test('below the reserve producers are rejected and consumers are not, until dele
   await client.request(DeleteTopics, 5, { topicNames: ['large'], timeoutMs: 1000 })
   await fixture.time.run(2000)
   // The second batch that was in flight must not overtake the rejected one.
-  assert.equal(await produceError(client, ofProducer(1)), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
+  assert.equal(await produceError(client, ofProducer(1)), 'NOT_LEADER_OR_FOLLOWER')
   assert.deepEqual(
     [await produceError(client, ofProducer(0)), await produceError(client, ofProducer(1))],
     ['NONE', 'NONE'],
