@@ -67,6 +67,8 @@ const CAVEAT_TEXTS: Readonly<Record<Caveat, (column: Column) => string>> = {
 }
 /** DuckDB sizes the read buffer of each thread by the longest line that it must accept. */
 const LINE_BYTES_MIN = 2 << 20
+/** DuckDB divides the size of the spool by the average length of this many lines. */
+const SAMPLED_LINES = 256
 
 export class TopicSnapshot implements Disposable {
   readonly #topic: string
@@ -171,14 +173,17 @@ export class TopicSnapshot implements Disposable {
     return [name, covers(this.#projection, new Set([name])) ? sql : SKIPPED]
   }
 
+  /**
+   * DuckDB estimates the rows of a file only if it samples the file, and otherwise plans for 42. With given types, it does so only for a
+   * single column. So each line is read as one struct, and `maximum_depth` keeps the sample from splitting it.
+   */
   #file(): string {
     const spooled = this.#columns.flatMap(({ field, spooled }) => (field.isRead ? [[`${field.index}`, spooled]] : []))
-    const types = [...spooled, ...Object.entries(SPOOLED_TYPES)].map(
-      ([name, type]) => `${literal(name!)}: ${literal(type!)}`,
-    )
+    const types = [...spooled, ...Object.entries(SPOOLED_TYPES)].map(([name, type]) => `${identifier(name!)} ${type}`)
     const lineBytes = Math.max(LINE_BYTES_MIN, this.#spool.lineBytesMax + 1)
-    const options = `columns = {${types.join(', ')}}, maximum_object_size = ${lineBytes}, hive_partitioning = false`
-    return `read_ndjson(${literal(this.#path)}, ${options})`
+    const options = `columns = {line: ${literal(`STRUCT(${types.join(', ')})`)}}, maximum_depth = 0, sample_size = ${SAMPLED_LINES},
+      maximum_object_size = ${lineBytes}, hive_partitioning = false`
+    return `(select line.* from read_ndjson(${literal(this.#path)}, ${options}))`
   }
 
   /**

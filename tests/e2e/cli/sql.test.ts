@@ -861,3 +861,14 @@ test('a query that needs no schema runs although the registry’s OAuth settings
   ]
   assert.equal(await ottla(args, { files: { '/client.properties': file } }), 'a\n1\n')
 })
+
+test('plans with the size of a topic, so an ASOF JOIN is no nested loop', async () => {
+  await fill(
+    'ticks',
+    Array.from({ length: 5000 }, (_, t) => JSON.stringify({ symbol: `s${t % 3}`, t })),
+  )
+  const query = 'select sum(b.t) from ticks a asof join ticks b on a.symbol = b.symbol and a.t >= b.t'
+  const plan = (await csv(`explain (format json) ${query}`)).join('\n')
+  assert.match(plan, /ASOF_JOIN/)
+  assert.match(plan, /Estimated Cardinality\W+[456]\d{3}\b/)
+})
