@@ -34,6 +34,8 @@ export class CombinatorRules {
       const candidates = open.filter((branch) => !this.#excludes(branch, one))
       const { branch, findings } = this.#bestBranch(candidates, one)
       if (branch === undefined) {
+        // A writer's branch that no value satisfies excludes every branch of the reader, and needs none.
+        if (this.#context.conjunctions.isEmpty(withoutUnions(one.parts), one.kinds)) return []
         if (findings.length > 0) return findings
         const source = [...written.choices.values()].at(-1)?.path ?? `type ${kind === 'fraction' ? 'number' : kind}`
         const message = `No branch of the reader's "${keyword}" accepts every value that the writer schema allows for ${source}. Add or widen a branch`

@@ -43,6 +43,16 @@ test('the stored text preserves the order of keys and the digits of numbers, and
   assert.equal(schema.normalizedText(), '{"1":2,"maximum":9223372036854775807,"z":[1.0,1E+3,1E-7,-0.05]}')
 })
 
+test('an unchanged branch that no value satisfies does not keep another branch from changing', () => {
+  const added = closed({ id: STRING, note: STRING }, ['id'])
+  for (const never of [closed({}, ['lost']), { allOf: [event('a'), event('b')] }]) {
+    assert.deepEqual(change({ oneOf: [never, closed({ id: STRING }, ['id'])] }, { oneOf: [never, added] }), [])
+    assert.deepEqual(change({ oneOf: [never, STRING] }, { oneOf: [never, added] }), [
+      'error MISSING_UNION_BRANCH #/oneOf',
+    ])
+  }
+})
+
 test('rejects an invalid schema with an error that names the location and the violated rule', () => {
   assertInvalid([], /a schema must be an object or a boolean/)
   assertInvalid(open({ 'a/b': { type: 'text' } }), /at #\/properties\/a~1b: "type" is "text", but must be one of/)
