@@ -88,8 +88,12 @@ function nameOf(folder: string): string {
 }
 
 function licenseOf(folder: string): string {
-  const file = readdirSync(folder).find((entry) => /^licen[cs]e/i.test(entry))
-  if (file !== undefined) return readFileSync(join(folder, file), 'utf8')
+  const files = readdirSync(folder).filter((entry) => /^licen[cs]e/i.test(entry))
+  if (files.length > 0)
+    return files
+      .toSorted()
+      .map((file) => readFileSync(join(folder, file), 'utf8'))
+      .join('\n')
   const readme = readdirSync(folder).find((entry) => /^readme/i.test(entry))
   const [, section] =
     /^#+ licen[cs]e\s+(.*Permission is hereby granted.*)/ims.exec(
