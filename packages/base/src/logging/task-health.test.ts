@@ -34,6 +34,15 @@ test('a task failure expires if the task stops reporting it', async () => {
   assert.deepEqual(health.failures(), [])
 })
 
+test('a failure that has not been repeated shows its age', async () => {
+  const { time, health, logger } = observed()
+  logger.warn('Cannot upload', taskFields('object-store'))
+  await time.run(200_000)
+  assert.equal(health.failures()[0]?.message, 'Cannot upload. The last failure was 3 min ago, so it may have recovered')
+  logger.warn('Cannot upload', taskFields('object-store'))
+  assert.equal(health.failures()[0]?.message, 'Cannot upload')
+})
+
 test('lists a failure that was omitted due to the per-task limit once earlier failures are resolved', () => {
   const { health, logger } = observed()
   for (let i = 0; i <= FAILURES_MAX; i++) logger.warn('Cannot copy', taskFields('link', `t-${i}`))

@@ -62,7 +62,7 @@ export interface TaskFailure {
   readonly task: TaskName
   /** The affected resource, such as a link or a listener. Empty if the failure affects the whole task. */
   readonly subject: string
-  /** The message of the log line, with its cause. */
+  /** The message of the log line, with its cause, and with its age if the task does not report its recovery. */
   readonly message: string
   readonly durationMs: number
 }
@@ -104,8 +104,10 @@ export class TaskHealth {
   failures(): TaskFailure[] {
     const nowMs = this.#clock.monotonicMs()
     return TASK_NAMES.flatMap((task) =>
-      Array.from(this.#current(task).entries().take(FAILURES_MAX), ([subject, { message, firstMs }]) => {
-        return { task, subject, message, durationMs: Math.round(nowMs - firstMs) }
+      Array.from(this.#current(task).entries().take(FAILURES_MAX), ([subject, { message, firstMs, lastMs }]) => {
+        const quietMinutes = SHOWN_MS[task] === UNTIL_RECOVERY ? 0 : Math.floor((nowMs - lastMs) / MINUTE_MS)
+        const age = quietMinutes === 0 ? '' : `. The last failure was ${quietMinutes} min ago, so it may have recovered`
+        return { task, subject, message: message + age, durationMs: Math.round(nowMs - firstMs) }
       }),
     )
   }
