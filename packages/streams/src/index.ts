@@ -1,7 +1,17 @@
 /** The module `ottla/streams`: stateful stream processing. */
 export { type InputOptions, StreamsApp, type StreamsAppOptions } from './application.ts'
 export type { OutputRecord, TestDriver, TestOptions } from './driver/test-driver.ts'
-export { type Aggregated, type Aggregator, type Aggregators, average, count, max, min, sum } from './dsl/aggregators.ts'
+export {
+  type Aggregated,
+  type Aggregator,
+  type Aggregators,
+  average,
+  count,
+  max,
+  min,
+  type NullOptions,
+  sum,
+} from './dsl/aggregators.ts'
 export type { GlobalTable, GlobalTableOptions } from './dsl/global-table.ts'
 export type { TableReader, WindowReader } from './dsl/queries.ts'
 export { collect, distinct, first, last, topN } from './dsl/selecting-aggregators.ts'
@@ -25,6 +35,7 @@ export type {
   Stream,
   StreamJoinOptions,
   Table,
+  TableJoinOptions,
   TableOptions,
   UpdateOptions,
   WindowedStream,

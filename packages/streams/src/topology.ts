@@ -17,6 +17,8 @@ export interface Topology {
   readonly repartitionTopics: readonly string[]
   /** The reader of each repartition topic. */
   readonly repartitionReaders: ReadonlyMap<string, RepartitionReader>
+  /** The topics from whose records each repartition topic is computed directly. */
+  readonly repartitionInputs: ReadonlyMap<string, readonly string[]>
   /**
    * One entry for each operator that has an effect: the topic that it writes, the changelog of its state, or "(handler)" for a handler
    * with side effects. An entry can occur several times.
@@ -179,13 +181,23 @@ export interface TaskContext {
   readonly stopsAtMs: number | null
   /** The wall-clock time up to which `partitionCounts` is known to hold for `Topology.growingTopics`. */
   partitionsConfirmedMs(): number
+  /** Finds where the task's partition of an input has all records, or their results, that the source topics have now. */
+  backlogEndOf(topic: string): BacklogEnd
   /** Returns the reason why the producer or the broker would reject a record, or null if none is known. */
   refusalOf?(topic: string, record: ProducerRecord): string | null
   /** Called when asynchronous work has completed or failed, so that `process` should be called again. */
   wake(): void
-  report(event: TaskReport): void
+  /** `behindMs` is how far a late record trails the watermark. */
+  report(event: TaskReport, behindMs?: number): void
   /** Wraps the processing of each input record in a span. Null or absent without tracing. */
   readonly trace?: ((record: ConsumerRecord, step: () => number) => number) | null
+}
+
+export interface BacklogEnd {
+  /** Infinity until it is known. The task is then woken. */
+  readonly offset: number
+  /** Set in a run that closes all windows. Their results follow the offset, up to the end markers. */
+  readonly hasEndMarkers?: boolean
 }
 
 /** The offset and metadata to commit for an input partition. */
@@ -204,13 +216,21 @@ export type TaskEvent =
   | { readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed' | 'stalled'; readonly source: string }
   | { readonly type: 'mispartitioned'; readonly source: string; readonly message: string }
 
+/** Why a join with a table has found no row, if one may exist. */
+export type MissType = 'unread-row' | 'past-history'
+
 /** `no-later-records` is reported repeatedly while an operator waits for any record. */
-export type TaskReport = TaskEvent | { readonly type: 'no-later-records'; readonly source: string }
+export type TaskReport =
+  | TaskEvent
+  | { readonly type: 'no-later-records'; readonly source: string }
+  | { readonly type: MissType; readonly source: string; readonly count: number }
 
 /** How far an input partition has been fetched. */
 export interface InputProgress {
   /** The consumer's position, which may be after transaction markers and aborted records. */
   readonly nextOffset: number
+  /** The offset up to which the partition is known to have records. Default: `nextOffset`. */
+  readonly endOffset?: number
   /**
    * - `lagging`: more records exist, or may exist. The task waits for them, to merge its inputs by time. An input starts in this state.
    * - `caught-up`: the position is the last stable offset. The input becomes idle if it stays there.

@@ -1,4 +1,4 @@
-/** The stream library of 0.3.0 and this version take turns with one application's state, and then run it side by side. */
+/** An earlier stream library and this version take turns with one application's state, and then run it side by side. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -17,16 +17,16 @@ const MINUTE_MS = 60_000
 const SHOPS = ['a', 'd']
 const INPUTS = ['orders', 'refunds']
 
-async function releaseRoot(): Promise<string> {
-  return join(await commandOf(releases().find(({ name }) => name === '0.3.0')!.commit), '../../../..')
+async function releaseRoot(version = '0.3.0'): Promise<string> {
+  return join(await commandOf(releases().find(({ name }) => name === version)!.commit), '../../../..')
 }
 
 async function libraryIn(root: string) {
   const load = (path: string) => import(pathToFileURL(join(root, 'packages', path)).href)
   const { formats, TypedTopic }: typeof Client = await load('client/src/index.ts')
   const { Kafka }: typeof KafkaModule = await load('client/src/kafka.ts')
-  const { StreamsApp, tumbling }: typeof Streams = await load('streams/src/index.ts')
-  return { formats, TypedTopic, Kafka, StreamsApp, tumbling }
+  const { StreamsApp, tumbling, session, sliding }: typeof Streams = await load('streams/src/index.ts')
+  return { formats, TypedTopic, Kafka, StreamsApp, tumbling, session, sliding }
 }
 
 /** Defines the application with the library of a clone. It counts both inputs by ten minutes, and pairs them. */
@@ -162,4 +162,52 @@ test('0.3.0 stops at a rejected record in a repartition topic, and this version 
   await assert.rejects(old.run(), /has an unknown format/)
   await current.run()
   assert.deepEqual(rejected, [0])
+})
+
+test('the sessions, timers, records and versions that 0.7.0 has stored give the results of an undisturbed run', async () => {
+  using directory = new TempDirectory('streams-backlog')
+  const args = ['--set', 'group.initial.rebalance.delay.ms=0']
+  await using broker = await BrokerProcess.start({ dataDir: directory.of('data'), args })
+  const results = { upgraded: [] as string[], undisturbed: [] as string[] }
+  const run = async (root: string, { id, until }: { id: keyof typeof results; until: 'end' | 'caught-up' }) => {
+    const { formats, TypedTopic, Kafka, StreamsApp, session, sliding } = await libraryIn(root)
+    const app = new StreamsApp({ id })
+    const input = (name: string) => app.stream(new TypedTopic(name, { value: formats.text }), { time: Number })
+    const [orders, refunds] = [input('orders'), input('refunds')]
+    const grace = '1h'
+    const combine = (left: string, right: string | null): string => `${left} ${right}`
+    const outputs: Streams.Stream<unknown, unknown>[] = [
+      orders.groupByKey().window(session(6, { grace })).count('sessions').final(),
+      orders.groupByKey().window(sliding(6, { grace })).count('sliding').final(),
+      orders.leftJoin('pairs', refunds, { within: 100, grace, combine }),
+      orders.leftJoin('as-of', refunds.toTable('versions', { history: grace }), { combine }),
+      orders.process('timers', {
+        onRecord: (_, { timers }) => void timers.after(grace),
+        onTimer: ({ emit, timestampMs }) => emit(`${timestampMs}`),
+      }),
+    ]
+    for (const [at, output] of outputs.entries())
+      output.forEach((value, { key }) => void results[id].push(JSON.stringify([at, key, value])))
+    await using kafka = new Kafka({ brokers: broker.bootstrap })
+    assert.deepEqual((await app.run({ kafka, stateDirectory: directory.of(id), until, warn() {} })).dropped, [])
+  }
+  await using kafka = new (await libraryIn(REPOSITORY)).Kafka({ brokers: broker.bootstrap })
+  await (await kafka.admin()).createTopics(INPUTS.map((name) => ({ name, partitions: SHOPS.length })))
+  const send = async (topic: string, { from, step, length }: { from: number; step: number; length: number }) => {
+    const records = SHOPS.flatMap((key) => Array.from({ length }, (_, n) => ({ key, value: `${from + n * step}` })))
+    await (await kafka.producer()).sendBatch(topic, records)
+  }
+  const release = await releaseRoot('0.7.0')
+  await send('refunds', { from: 50, step: 300, length: 4 })
+  // While a key has few sessions, a rollback works too.
+  await send('orders', { from: 100, step: 10, length: 20 })
+  await run(REPOSITORY, { id: 'upgraded', until: 'caught-up' })
+  await send('orders', { from: 200, step: 10, length: 100 })
+  await run(release, { id: 'upgraded', until: 'caught-up' })
+  // Every second of these orders merges two sessions.
+  await send('orders', { from: 105, step: 35, length: 40 })
+  await run(REPOSITORY, { id: 'upgraded', until: 'end' })
+  await run(release, { id: 'undisturbed', until: 'end' })
+  assert.equal(new Set(results.undisturbed.map((result) => JSON.parse(result)[0])).size, 5)
+  assert.deepEqual(results.upgraded.sort(), results.undisturbed.sort())
 })

@@ -7,7 +7,7 @@ import type { RecordBytes } from '@ottla/protocol/records'
 import { concatenated } from '../task/checkpoints.ts'
 import { partitionOfBytes } from '../task/key-formats.ts'
 import { PackMerger } from '../task/packs.ts'
-import type { InputPosition, StateAccess, Subtopology, Task, TaskEvent, Topology } from '../topology.ts'
+import type { BacklogEnd, InputPosition, StateAccess, Subtopology, Task, TaskEvent, Topology } from '../topology.ts'
 import { MemoryStateStore } from './memory-store.ts'
 
 /** A task, with the state that survives its restart. */
@@ -29,6 +29,8 @@ export interface MemoryTask {
 export class MemoryCluster implements StateAccess {
   readonly tasks: readonly MemoryTask[]
   readonly events: TaskEvent[] = []
+  /** The unmatched records whose row may exist. See `MissType`. */
+  missedCount = 0
   nowMs = 0
   /** Whether this is a bounded run, in which each source topic ends after its last record. */
   isBounded = false
@@ -132,6 +134,7 @@ export class MemoryCluster implements StateAccess {
       const isEnded = this.isBounded && this.#topology.sourceTopics.includes(topic)
       task.add(topic, records, {
         nextOffset,
+        endOffset: log.length,
         state: nextOffset < log.length ? 'lagging' : isEnded ? 'ended' : 'caught-up',
       })
       fetched.set(topic, nextOffset)
@@ -200,13 +203,15 @@ export class MemoryCluster implements StateAccess {
       hasArbitraryClock: this.hasArbitraryClock,
       stopsAtMs: this.stopsAtMs,
       partitionsConfirmedMs: () => Infinity,
+      backlogEndOf: (topic) => this.#backlogEnd(topic, partition),
       wake: () => {
         one.wasWoken = true
         one.woken.resolve()
       },
       report: (event) => {
         // A test advances the clock in jumps, so a stall is no sign of a problem.
-        if (event.type !== 'stalled' && event.type !== 'no-later-records') this.events.push(event)
+        if ('count' in event) this.missedCount += event.count
+        else if (event.type !== 'stalled' && event.type !== 'no-later-records') this.events.push(event)
       },
     })
     const inputs = subtopology.inputs.filter((topic) => partition < this.#counts.get(topic)!)
@@ -215,6 +220,30 @@ export class MemoryCluster implements StateAccess {
       closing,
       merger: new PackMerger(),
       fetched: new Map(inputs.map((topic) => [topic, positions.get(topic)?.offset ?? 0])),
+    }
+  }
+
+  #backlogEnd(topic: string, partition: number): BacklogEnd {
+    const endsOf = this.#awaitEnds(topic)
+    return {
+      get offset() {
+        return endsOf()?.[partition] ?? Infinity
+      },
+      hasEndMarkers: this.isBounded && this.stopsAtMs === null,
+    }
+  }
+
+  /** The returned function gives the end offsets of a topic, once the tasks have committed the backlog before it. */
+  #awaitEnds(topic: string): () => number[] | null {
+    const inputs = (this.#topology.repartitionInputs.get(topic) ?? []).map((input) => {
+      const endsOf = this.#awaitEnds(input)
+      const readers = this.tasks.filter(({ subtopology }) => subtopology.inputs.includes(input))
+      return () => endsOf()?.every((end, at) => (readers[at]!.positions.get(input)?.offset ?? 0) >= end)
+    })
+    let ends: number[] | null = null
+    return () => {
+      if (inputs.every((isCommitted) => isCommitted())) ends ??= this.#log(topic).partitions.map(({ length }) => length)
+      return ends
     }
   }
 

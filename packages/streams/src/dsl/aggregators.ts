@@ -1,5 +1,6 @@
 /** The built-in aggregators, and the combination of several aggregators into one whose result has a field for each. */
 import { copyValue } from '../encoding/values.ts'
+import { withRemedy } from '../operators/errors.ts'
 import { synchronous } from '../operators/stateless.ts'
 import type { Fold } from '../operators/windowed.ts'
 import { checkedFunction } from './options.ts'
@@ -39,6 +40,12 @@ export type Aggregated<Fields> = {
     : never
 }
 
+/** The options of `sum`, `average`, `min` and `max` for a value that may be missing. */
+export interface NullOptions {
+  /** Ignores null and undefined, as SQL does. The other aggregators of the step still get the record. Default: they are errors. */
+  readonly skipNulls: true
+}
+
 /** Counts values. */
 export function count(): Aggregator<unknown, number> {
   return { version: 'count', start: () => 0, add: (total) => total + 1, merge: plus, subtract: (total) => total - 1 }
@@ -48,38 +55,70 @@ export function count(): Aggregator<unknown, number> {
 export function sum<V, N extends number | bigint = number>(
   of: (value: V) => N,
 ): Aggregator<V, N extends bigint ? bigint : number>
-export function sum<V>(of: (value: V) => number | bigint): Aggregator<V, number | bigint> {
-  const numberOf = numeric(of, 'sum()')
+/** The sum of no values is 0. */
+export function sum<V, N extends number | bigint = number>(
+  of: (value: V) => N | null | undefined,
+  options: NullOptions,
+): Aggregator<V, N extends bigint ? bigint | 0 : number>
+export function sum<V>(of: (value: V) => unknown, options?: NullOptions): Aggregator<V, number | bigint> {
+  const numberOf = numeric(of, { what: 'sum()', options })
   return {
     version: 'sum',
     start: () => 0,
-    add: (total, value) => plus(total, numberOf(value)),
+    add: (total, value) => plus(total, numberOf(value) ?? 0),
     merge: plus,
-    subtract: (total, value) => plus(total, -numberOf(value)),
+    subtract: (total, value) => plus(total, -(numberOf(value) ?? 0)),
   }
 }
 
 /** The arithmetic mean. In a grouped table, the mean of an empty group is NaN. */
-export function average<V>(of: (value: V) => number): Aggregator<V, [total: number, count: number], number> {
-  const numberOf = numeric(of, 'average()')
+export function average<V>(of: (value: V) => number): Aggregator<V, [total: number, count: number], number>
+/** The mean of no values is null. */
+export function average<V>(
+  of: (value: V) => number | null | undefined,
+  options: NullOptions,
+): Aggregator<V, [total: number, count: number], number | null>
+export function average<V>(
+  of: (value: V) => unknown,
+  options?: NullOptions,
+): Aggregator<V, [number, number], number | null> {
+  const numberOf = numeric(of, { what: 'average()', options })
   return {
     version: 'average',
     start: () => [0, 0],
-    add: ([total, n], value) => [total + Number(numberOf(value)), n + 1],
+    add([total, n], value) {
+      const number = numberOf(value)
+      return number === null ? [total, n] : [total + Number(number), n + 1]
+    },
     merge: (earlier, later) => [earlier[0] + later[0], earlier[1] + later[1]],
-    subtract: ([total, n], value) => [n === 1 ? 0 : total - Number(numberOf(value)), n - 1],
-    result: ([total, n]) => total / n,
+    subtract([total, n], value) {
+      const number = numberOf(value)
+      return number === null ? [total, n] : [n === 1 ? 0 : total - Number(number), n - 1]
+    },
+    result: ([total, n]) => (n === 0 && options?.skipNulls === true ? null : total / n),
   }
 }
 
 /** The lowest number, bigint or string. It has no `subtract`, so it cannot aggregate a grouped table. */
-export function min<V, N extends number | bigint | string = number>(of: (value: V) => N): Aggregator<V, N | null, N> {
-  return extreme(of, 'min')
+export function min<V, N extends number | bigint | string = number>(of: (value: V) => N): Aggregator<V, N | null, N>
+/** The lowest of no values is null. */
+export function min<V, N extends number | bigint | string = number>(
+  of: (value: V) => N | null | undefined,
+  options: NullOptions,
+): Aggregator<V, N | null>
+export function min<V>(of: (value: V) => unknown, options?: NullOptions): Aggregator<V, Ordered | null> {
+  return extreme(of, { version: 'min', options })
 }
 
 /** The highest number, bigint or string. It has no `subtract`, so it cannot aggregate a grouped table. */
-export function max<V, N extends number | bigint | string = number>(of: (value: V) => N): Aggregator<V, N | null, N> {
-  return extreme(of, 'max')
+export function max<V, N extends number | bigint | string = number>(of: (value: V) => N): Aggregator<V, N | null, N>
+/** The highest of no values is null. */
+export function max<V, N extends number | bigint | string = number>(
+  of: (value: V) => N | null | undefined,
+  options: NullOptions,
+): Aggregator<V, N | null>
+export function max<V>(of: (value: V) => unknown, options?: NullOptions): Aggregator<V, Ordered | null> {
+  return extreme(of, { version: 'max', options })
 }
 
 /**
@@ -100,6 +139,7 @@ export function reducer(
   }
 }
 
+type Ordered = number | bigint | string
 type Unknown = Aggregator<unknown, unknown, unknown>
 
 /** Validates an aggregator or an object of aggregators. Returns its internal form, together with the format of its state. */
@@ -158,36 +198,52 @@ function plus<N extends number | bigint>(left: N, right: N): N {
   if (typeof left === 'bigint' || typeof right === 'bigint') return (BigInt(left) + BigInt(right)) as N
   const total = (left as number) + (right as number)
   if (Math.abs(total) > Number.MAX_SAFE_INTEGER && Number.isSafeInteger(left) && Number.isSafeInteger(right)) {
-    throw new RangeError(`The sum of ${left} and ${right} would lose precision: use bigint values instead`)
+    const text = `The sum of ${left} and ${right} would lose precision: use bigint values instead`
+    throw withRemedy(new RangeError(text), 'The stored sums remain valid')
   }
   return total as N
 }
 
 /** Validates each number, because a single NaN would corrupt the key's result permanently. */
-function numeric<V>(of: (value: V) => number | bigint, what: string): (value: V) => number | bigint {
+function numeric<V>(
+  of: (value: V) => unknown,
+  { what, options }: { what: string; options: NullOptions | undefined },
+): (value: V) => number | bigint | null {
   checkedFunction(of, `The argument of ${what}`)
   return (value) => {
     const number = of(value)
-    if (Number.isFinite(number) || typeof number === 'bigint') return number
-    throw new TypeError(
-      `The callback of ${what} must return a finite number or a bigint, not ${number === undefined ? 'undefined' : `the ${typeof number} ${String(number)}`}`,
-    )
+    if (Number.isFinite(number) || typeof number === 'bigint') return number as number | bigint
+    return skipped(number, { what, options, expected: 'a finite number or a bigint' })
   }
 }
 
-function extreme<V, N extends number | bigint | string>(
-  of: (value: V) => N,
-  version: 'min' | 'max',
-): Aggregator<V, N | null, N> {
-  checkedFunction(of, `The argument of ${version}()`)
-  const merge = (best: N | null, other: N | null): N | null =>
-    best === null || (version === 'min' ? other! < best : other! > best) ? other : best
-  const add = (best: N | null, value: V): N | null => {
+function extreme<V>(
+  of: (value: V) => unknown,
+  { version, options }: { version: 'min' | 'max'; options: NullOptions | undefined },
+): Aggregator<V, Ordered | null> {
+  const what = `${version}()`
+  checkedFunction(of, `The argument of ${what}`)
+  const merge = (best: Ordered | null, other: Ordered | null): Ordered | null =>
+    best === null || (other !== null && (version === 'min' ? other < best : other > best)) ? other : best
+  const add = (best: Ordered | null, value: V): Ordered | null => {
     const other = of(value)
-    if (typeof other === 'string' || typeof other === 'bigint' || Number.isFinite(other)) return merge(best, other)
-    throw new TypeError(
-      `The callback of ${version}() must return a finite number, a bigint or a string, not ${String(other)}`,
-    )
+    if (typeof other === 'string' || typeof other === 'bigint' || Number.isFinite(other))
+      return merge(best, other as Ordered)
+    return merge(best, skipped(other, { what, options, expected: 'a finite number, a bigint or a string' }))
   }
   return { version, start: () => null, add, merge }
+}
+
+/** Throws unless the result of a callback is missing, and the options allow that. */
+function skipped(
+  result: unknown,
+  { what, options, expected }: { what: string; options: NullOptions | undefined; expected: string },
+): null {
+  const isMissing = result === null || result === undefined
+  if (isMissing && options?.skipNulls === true) return null
+  const shown = isMissing ? result : `the ${typeof result} ${String(result)}`
+  const error = new TypeError(`The callback of ${what} must return ${expected}, not ${shown}`)
+  throw isMissing
+    ? withRemedy(error, `To ignore missing values as SQL does, pass { skipNulls: true } to ${what}`)
+    : error
 }

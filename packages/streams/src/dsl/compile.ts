@@ -7,8 +7,18 @@ import type { Receiver } from '../operators/item.ts'
 import { fanOut, NOWHERE, Scope, type TimeOptions } from '../operators/operator.ts'
 import type { Input } from '../task/input.ts'
 import { StreamTask } from '../task/stream-task.ts'
+import type { TaskWaits } from '../task/table-waits.ts'
 import type { RepartitionReader, StoreInputs, Subtopology, TaskContext, Topology } from '../topology.ts'
-import type { Graph, GraphAnalysis, InputNode, Node, OperatorNode, Port } from './graph.ts'
+import {
+  type Graph,
+  type GraphAnalysis,
+  type InputNode,
+  type Node,
+  type OperatorNode,
+  type Port,
+  parentsOf,
+} from './graph.ts'
+import { feedersOf, inputsBefore, planWaits } from './plan-waits.ts'
 
 /** An operator's id has this many hexadecimal digits. */
 const ID_DIGITS = 8
@@ -19,7 +29,8 @@ export function compile(graph: Graph): Topology {
   const groups = connectedGroups(graph.nodes)
   const analysis = analyze(graph, groups)
   const plan = { facts: analysis, time: graph.time, guarded: new Set(graph.guarded), ids: idsOf(graph.nodes) }
-  const subtopologies = groups.map((nodes) => subtopologyOf(nodes, plan))
+  const waits = planWaits(graph, groups)
+  const subtopologies = groups.map((nodes, at) => subtopologyOf(nodes, { ...plan, waits: waits[at]! }))
   const inputs = inputsOf(graph.nodes)
   const repartitionTopics = inputs.filter(({ isInternal }) => isInternal).map(({ reads }) => reads)
   const sourceTopics = inputs.filter(({ isInternal }) => !isInternal).map(({ reads }) => reads)
@@ -33,6 +44,11 @@ export function compile(graph: Graph): Topology {
     repartitionReaders: new Map(
       inputs.flatMap(({ reads, owner }) =>
         owner === undefined ? [] : [[reads, { name: owner, ...effectsAround(reads, graph.nodes) }]],
+      ),
+    ),
+    repartitionInputs: new Map(
+      inputs.flatMap((input) =>
+        feedersOf(graph, input).map((writer) => [input.reads, inputsBefore(writer).map(({ reads }) => reads)]),
       ),
     ),
     stores: subtopologies.flatMap(({ stores }) => stores),
@@ -55,10 +71,6 @@ export function connectedGroups(nodes: readonly Node[]): Node[][] {
     for (const member of group) groupOf.set(member, group)
   }
   return Array.from(Map.groupBy(nodes, (node) => groupOf.get(node)).values())
-}
-
-function parentsOf(node: Node): Node[] {
-  return 'parents' in node ? node.parents.map((port) => port.node) : []
 }
 
 function inputsOf(nodes: readonly Node[]): InputNode[] {
@@ -127,7 +139,7 @@ function effectsOf(operators: readonly OperatorNode[], nodes: readonly Node[]): 
 }
 
 function analyze(
-  { nodes, joinedTopics, loadedTopics, assumedKeyFormats, collectors }: Graph,
+  { nodes, joinedTopics, assumedKeyFormats, collectors }: Graph,
   groups: readonly Node[][],
 ): GraphAnalysis {
   const readerOf = new Map(inputsOf(nodes).map((node) => [node.reads, node]))
@@ -142,7 +154,7 @@ function analyze(
   }
   const groupWith = (has: (node: Node) => boolean): Node[] => groups.find((group) => group.some(has))!
   const writersOf = (topic: string): Node[] => groupWith((node) => 'parents' in node && node.writes === topic)
-  const [joined, loaded] = [new Set(joinedTopics), new Set(loadedTopics)]
+  const joined = new Set(joinedTopics)
   const assumed = new Map(Array.from(assumedKeyFormats, ([topic, formats]) => [topic, [...formats]]))
   const consumed = new Set(nodes.flatMap(parentsOf))
   const diverting = new Set([...collectors].flatMap((node) => (consumed.has(node) ? parentsOf(node) : [])))
@@ -151,7 +163,6 @@ function analyze(
     usesTime: (topic) => timed.has(readerOf.get(topic)),
     feedsTable: (topic) => tabled.has(readerOf.get(topic)),
     isJoined: (topic) => joined.has(topic),
-    loadsFirst: (topic) => loaded.has(topic),
     mayGainChannels: (topic) => operatorsOf(writersOf(topic)).every(({ store }) => store === undefined),
     assumedKeyFormats: (topic) => assumed.get(topic) ?? [],
     allowsPacks(topic) {
@@ -167,6 +178,7 @@ interface TaskPlan {
   readonly time: TimeOptions
   readonly guarded: ReadonlySet<Node>
   readonly ids: ReadonlyMap<Node, string>
+  readonly waits: TaskWaits
 }
 
 function subtopologyOf(nodes: readonly Node[], plan: TaskPlan): Subtopology {
@@ -186,7 +198,7 @@ function subtopologyOf(nodes: readonly Node[], plan: TaskPlan): Subtopology {
 
 /** Creates the operators in reverse order, because each operator needs the receivers of its outputs. */
 function createTask(nodes: readonly Node[], plan: TaskPlan & { context: TaskContext }): StreamTask {
-  const { context, facts, time, guarded, ids } = plan
+  const { context, facts, time, guarded, ids, waits } = plan
   const scope = new Scope(context, time)
   const consumers = new Map<Node, Edge[]>()
   const inputs: Input[] = []
@@ -215,7 +227,7 @@ function createTask(nodes: readonly Node[], plan: TaskPlan & { context: TaskCont
   }
   // A topic that lacks this partition must not hold back the event time of the other inputs. This occurs only in a stateless sub-topology.
   for (const receiver of absent) receiver.advance(Infinity, null)
-  return new StreamTask(scope, inputs, { roots, count: nodes.length })
+  return new StreamTask(scope, inputs, { stages: { roots, count: nodes.length }, waits })
 }
 
 interface Edge extends Port {

@@ -53,14 +53,35 @@ export interface InputNode extends Described {
 
 export type Node = OperatorNode | InputNode
 
+export function parentsOf(node: Node): Node[] {
+  return 'parents' in node ? node.parents.map((port) => port.node) : []
+}
+
+/** The given nodes, and all that `next` leads to from them. */
+export function reachable(from: readonly Node[], next: (node: Node) => readonly Node[]): Node[] {
+  const found = new Set(from)
+  for (const node of found) for (const other of next(node)) found.add(other)
+  return Array.from(found)
+}
+
+/** A join of a stream with a table, and the nodes of its two sides. */
+export interface TableJoin {
+  readonly name: string
+  readonly node: Node
+  readonly stream: Node
+  readonly table: Node
+  /** The store of the table, if it is versioned. */
+  readonly versions: string | undefined
+  /** The option `loadTableFirst`. */
+  readonly loadsFirst: boolean | undefined
+}
+
 /** The properties of the inputs that are known only when the graph is complete. */
 export interface GraphAnalysis {
   /** Whether an operator downstream of a topic uses event time, in any sub-topology. */
   usesTime(topic: string): boolean
   feedsTable(topic: string): boolean
   isJoined(topic: string): boolean
-  /** Whether a source topic feeds a table that is loaded before a repartitioned stream looks it up. */
-  loadsFirst(topic: string): boolean
   /** Whether a repartition topic is written by a stateless sub-topology, whose inputs may gain partitions. */
   mayGainChannels(topic: string): boolean
   /** The key formats that stateful operators assume were used to partition a source topic. */
@@ -107,7 +128,7 @@ export class Graph {
   readonly nodes: Node[] = []
   readonly globalTables: GlobalTableDefinition[] = []
   readonly joinedTopics = new Set<string>()
-  readonly loadedTopics = new Set<string>()
+  readonly tableJoins: TableJoin[] = []
   readonly assumedKeyFormats = new Map<string, Set<TopicKeyFormat>>()
   /** The operators that have a guard. Its failures are the output after the operator's own outputs. */
   readonly guarded = new Set<Node>()

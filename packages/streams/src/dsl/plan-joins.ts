@@ -1,6 +1,8 @@
 /** Adds the nodes of joins to the graph, with a repartition topic for each side that is not co-partitioned with the other side. */
 import { type Duration, durationMs } from '../duration.ts'
-import { mergeInputs, NOWHERE } from '../operators/operator.ts'
+import type { Item } from '../operators/item.ts'
+import { MissedRows } from '../operators/missed-rows.ts'
+import { mergeInputs, NOWHERE, type Scope } from '../operators/operator.ts'
 import { synchronous } from '../operators/stateless.ts'
 import { type JoinWindow, StreamJoin } from '../operators/stream-join.ts'
 import {
@@ -14,7 +16,7 @@ import {
   tableJoin,
 } from '../operators/table-joins.ts'
 import { TableLookup, type View } from '../operators/tables.ts'
-import type { Flow } from './graph.ts'
+import type { Flow, TableJoin } from './graph.ts'
 import { checkedFunction, checkOptions } from './options.ts'
 import {
   append,
@@ -24,9 +26,9 @@ import {
   placed,
   rekeyed,
   repartitioned,
-  upstreamOf,
 } from './plan-streams.ts'
 import { materialized, type TableFlow } from './plan-tables.ts'
+import { inputsBefore, sharesSource, triggersOf } from './plan-waits.ts'
 import { serveRows } from './queries.ts'
 
 export interface JoinPlan {
@@ -35,6 +37,7 @@ export interface JoinPlan {
   readonly options: {
     readonly combine: unknown
     readonly on?: unknown
+    readonly loadTableFirst?: unknown
     readonly within?: Duration | { readonly before: Duration; readonly after: Duration }
     readonly grace?: Duration
   }
@@ -42,28 +45,56 @@ export interface JoinPlan {
 
 export function joinStreamWithTable(stream: Flow, table: TableFlow, plan: JoinPlan): Flow {
   const { name, kind, options } = plan
-  const combine = combineOf(plan, ['on', 'combine'])
+  const combine = combineOf(plan, ['on', 'combine', 'loadTableFirst'])
+  const { loadTableFirst: loadsFirst } = options
+  if (loadsFirst !== undefined && typeof loadsFirst !== 'boolean')
+    throw new TypeError(`"loadTableFirst" of "${name}" must be true or false`)
   if (kind === 'outer') throw new TypeError(`The outer join "${name}" needs two streams or two tables`)
   const store = stream.graph.store(name, { kind: 'stream-table join' })
   const keyed = options.on === undefined ? stream : rekeyed(stream, options.on, `"${name}"`)
   const aligned = alignedWith(keyed, { name, store: name, target: table })
-  const retainsVersions = table.isVersioned && hasPassedRepartition(aligned)
-  // A repartitioned stream cannot be merged with the table by event time, so it sees at least the rows that existed at the start.
-  if (!table.isVersioned && hasPassedRepartition(aligned))
-    for (const node of upstreamOf(table)) if ('reads' in node) stream.graph.loadedTopics.add(node.reads)
+  const isRepartitioned = hasPassedRepartition(aligned)
+  const streamTopics = triggersOf(stream.graph, aligned.port.node).map(({ reads }) => reads)
+  const versions = table.isVersioned ? table.store : undefined
+  const sides = { name, stream: aligned.port.node, table: table.port.node, versions, loadsFirst }
   const port = stream.graph.add({
     label: `${kind} join ${name}`,
     parents: [aligned.port, table.port],
     // The store is needed only if the stream is repartitioned.
     ...(aligned.port === keyed.port ? {} : { store }),
-    usesTime: retainsVersions,
+    usesTime: table.isVersioned && isRepartitioned,
     create(scope, [next]) {
       const skip = (): void => scope.skip(name)
-      const join = streamTableJoin(new TableLookup(scope, table), { kind, combine, next: next!, skip })
-      return [retainsVersions ? retainingVersions(scope, { store: table.store, join }) : join, NOWHERE]
+      const miss = missCounter(scope, { sides, table })
+      const join = streamTableJoin(new TableLookup(scope, table), { kind, combine, next: next!, skip, miss })
+      const mayLag = (): boolean => isRepartitioned || scope.busy.size > 0 || scope.hasBacklog(streamTopics)
+      return [versions === undefined ? join : retainingVersions(scope, { store: versions, join, mayLag }), NOWHERE]
     },
   })
+  stream.graph.tableJoins.push({ ...sides, node: port.node })
   return { ...joined(aligned, table), port }
+}
+
+/** Returns the function that receives the unmatched records, and counts those whose row may exist. */
+function missCounter(
+  scope: Scope,
+  { sides, table }: { sides: Omit<TableJoin, 'node'>; table: TableFlow },
+): (item: Item) => void {
+  const { name, versions, loadsFirst } = sides
+  const lookup = new TableLookup(scope, table)
+  if (versions !== undefined) {
+    return ({ key, timestampMs }) => {
+      if (timestampMs < scope.versions.get(versions)!.expiredBeforeMs && lookup.latest(key)[1] > timestampMs)
+        scope.context.report({ type: 'past-history', source: name, count: 1 })
+    }
+  }
+  if (loadsFirst !== undefined || sharesSource(table.graph, sides)) return () => {}
+  const missed = new MissedRows(scope, {
+    name,
+    table: lookup,
+    topics: inputsBefore(sides.table).map(({ reads }) => reads),
+  })
+  return ({ key }) => missed.add(key)
 }
 
 /** Adds a stream-stream join, whose second output emits the late records. */

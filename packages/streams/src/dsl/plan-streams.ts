@@ -23,7 +23,17 @@ import { encodeKey, isSameKeyFormat, type KeyFormat } from '../task/key-formats.
 import { RepartitionInput, repartitionWriter } from '../task/repartition.ts'
 import { SourceInput, type SourceOptions } from '../task/source-input.ts'
 import { type StoreDefinition, UNORDERED_KIND } from '../topology.ts'
-import type { Flow, Graph, GraphAnalysis, Node, OperatorNode, Partitioning, Port } from './graph.ts'
+import {
+  type Flow,
+  type Graph,
+  type GraphAnalysis,
+  type Node,
+  type OperatorNode,
+  type Partitioning,
+  type Port,
+  parentsOf,
+  reachable,
+} from './graph.ts'
 import {
   checkedConcurrency,
   checkedFunction,
@@ -70,7 +80,6 @@ export function source(
         ...options,
         typed,
         isJoined: analysis.isJoined(topic),
-        loadsFirst: analysis.loadsFirst(topic),
         keyFormats: analysis.assumedKeyFormats(topic),
         undecodable: undecodable!,
       })
@@ -262,10 +271,8 @@ export function hasPassedRepartition(flow: Flow): boolean {
 }
 
 /** The node of a flow, and the nodes before it in its sub-topology. */
-export function upstreamOf({ port }: Flow): Node[] {
-  const upstream = new Set([port.node])
-  for (const node of upstream) if ('parents' in node) for (const parent of node.parents) upstream.add(parent.node)
-  return Array.from(upstream)
+function upstreamOf({ port }: Flow): Node[] {
+  return reachable([port.node], parentsOf)
 }
 
 /** Sends a flow through the repartition topic of `name`. `store` must be a store of the reading sub-topology. */

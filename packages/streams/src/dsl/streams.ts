@@ -99,6 +99,16 @@ export interface JoinOptions<K, Left, Right, Result> {
   readonly combine: (left: Left, right: Right, row: Keyed<K>) => Result
 }
 
+/** The options of a join of a stream with a table. */
+export interface TableJoinOptions<K, Left, Right, Result> extends JoinOptions<K, Left, Right, Result> {
+  /**
+   * With true, a record waits until the table has read its backlog, so it also finds rows with a later event time. With false, it never
+   * waits for such rows. Default: true for a table with `history`, and at the start if either side is repartitioned. Otherwise both are
+   * read in the order of event time, and a record whose row was still unread is counted as `unread-row`.
+   */
+  readonly loadTableFirst?: boolean
+}
+
 export interface StreamJoinOptions<K, Left, Right, Result> extends JoinOptions<K, Left, Right, Result> {
   /** The maximum time difference between matching records of the two streams, inclusive: one value for both directions, or one for each. */
   readonly within: Duration | { readonly before: Duration; readonly after: Duration }
@@ -225,7 +235,7 @@ export class Stream<K, V> {
   join<Key, Right, R>(
     name: string,
     table: Table<Key, Right>,
-    options: JoinKey<V, StreamRecord<K>, NoInfer<Key>> & JoinOptions<Key, V, Right, R>,
+    options: JoinKey<V, StreamRecord<K>, NoInfer<Key>> & TableJoinOptions<Key, V, Right, R>,
   ): Stream<Key, R>
   join<Key, Right, R>(
     name: string,
@@ -235,7 +245,7 @@ export class Stream<K, V> {
   join<Right, R>(
     name: string,
     table: Table<NonNullable<K>, Right>,
-    options: JoinOptions<NonNullable<K>, V, Right, R>,
+    options: TableJoinOptions<NonNullable<K>, V, Right, R>,
   ): Stream<NonNullable<K>, R>
   join<Right, R>(
     name: string,
@@ -253,7 +263,7 @@ export class Stream<K, V> {
   leftJoin<Key, Right, R>(
     name: string,
     table: Table<Key, Right>,
-    options: JoinKey<V, StreamRecord<K>, NoInfer<Key>> & JoinOptions<Key | null, V, Right | null, R>,
+    options: JoinKey<V, StreamRecord<K>, NoInfer<Key>> & TableJoinOptions<Key | null, V, Right | null, R>,
   ): Stream<Key | null, R>
   leftJoin<Key, Right, R>(
     name: string,
@@ -263,7 +273,7 @@ export class Stream<K, V> {
   leftJoin<Right, R>(
     name: string,
     table: Table<NonNullable<K>, Right>,
-    options: JoinOptions<K, V, Right | null, R>,
+    options: TableJoinOptions<K, V, Right | null, R>,
   ): Stream<K, R>
   leftJoin<Right, R>(
     name: string,

@@ -22,6 +22,7 @@ const TAG = '$'
 const TAG_START = '{"$":'
 /** The maximum nesting depth. A value that is nested more deeply is probably circular. */
 const DEPTH_MAX = 500
+const SCALAR_LENGTH = 8
 
 type Fields = Record<string, unknown>
 
@@ -42,6 +43,25 @@ export function decodeValue(text: string): unknown {
  */
 export function detachValue(value: unknown, text: string): unknown {
   return text.includes('"') ? decodeValue(text) : value
+}
+
+/**
+ * Values that share an entry of a store get separate entries beyond this estimated length. Even if each character takes six bytes, the entry
+ * then fits into a record.
+ */
+export const SHARED_LENGTH_MAX = 64 * 1024
+
+/** Estimates the length of a value's encoding, for much less than the cost of encoding it. */
+export function estimatedLength(value: unknown, depth = 0): number {
+  if (typeof value === 'string') return value.length + 3
+  if (typeof value !== 'object' || value === null) return SCALAR_LENGTH
+  checkDepth(depth)
+  let length = SCALAR_LENGTH
+  if (isPlainObject(value)) for (const name in value) length += name.length + estimatedLength(value[name], depth + 1)
+  else if (Array.isArray(value) || isMap(value) || isSet(value))
+    for (const one of value) length += estimatedLength(one, depth + 1)
+  else if (isBytes(value)) length += value.length
+  return length
 }
 
 /** A deep copy of typed arrays and of all types that can be stored. Instances of other classes, including subclasses, are shared. */

@@ -25,6 +25,9 @@ import type { Item, Receiver } from './item.ts'
 const RECORD_OVERHEAD_BYTES = 100
 /** The task takes no more input while a gate holds this many records and watermarks. */
 const GATED_MAX = 10_000
+/** Valid records make state grow, so `failed()` is no remedy. */
+const LARGE_STATE_ADVICE =
+  'Keep less state for one key or window, or raise both limits: recordBytesMax is in the option "producer". The next start repeats these records'
 
 /** What stages need from their task. */
 interface StageHost {
@@ -72,7 +75,7 @@ export class Epoch {
     }
     this.changes.set(name, changes)
     const blame = (cause: unknown): Error =>
-      new ProcessingError({ origin: this.origin!, key: recordKeyOf(largest.storeKey) }, cause)
+      new ProcessingError({ origin: this.origin!, key: recordKeyOf(largest.storeKey) }, cause, LARGE_STATE_ADVICE)
     this.largest.set(changelogTopic, { length: largest.value?.length ?? 0, blame })
   }
 }

@@ -5,8 +5,10 @@ import { isError } from '@ottla/base'
 import { SchemaRegistryError } from '@ottla/client/errors'
 
 const SHOWN_KEY_LENGTH_MAX = 200
+const REMEDY = Symbol('remedy')
 
-export const FAILED_ADVICE = 'To continue past such records, consume failed() of the step that rejects them'
+export const FAILED_ADVICE =
+  'If the record is valid, correct the cause, and start again. To continue without invalid records, consume failed() of the step that rejects them'
 
 /** The position of an input record. */
 export interface Origin {
@@ -28,7 +30,11 @@ export class ProcessingError extends Error {
   readonly key: unknown
 
   /** @internal */
-  constructor({ origin, key }: { origin: Origin; key: unknown }, cause: unknown, advice = FAILED_ADVICE) {
+  constructor(
+    { origin, key }: { origin: Origin; key: unknown },
+    cause: unknown,
+    advice = remedyOf(cause) ?? FAILED_ADVICE,
+  ) {
     const { topic, partition, offset, isDerived } = origin
     const shown = inspect(key, { breakLength: Infinity }).slice(0, SHOWN_KEY_LENGTH_MAX)
     const subject = isDerived ? `a result, timer or state with key ${shown} after` : `the record with key ${shown} at`
@@ -40,6 +46,15 @@ export class ProcessingError extends Error {
     this.offset = offset
     this.key = key
   }
+}
+
+/** Marks an error that valid records cause. Its remedy replaces the advice to consume `failed()`, which would lose them. */
+export function withRemedy(error: Error, remedy: string): Error {
+  return Object.defineProperty(error, REMEDY, { value: remedy })
+}
+
+export function remedyOf(error: unknown): string | undefined {
+  return isError(error) && REMEDY in error ? String(error[REMEDY]) : undefined
 }
 
 /** Whether the error is the runtime's StreamsError for state that cannot be read. */

@@ -72,6 +72,14 @@ export interface TimeOptions {
   readonly futureMsMax: number
 }
 
+/** What the joins need to know of a versioned table. */
+export interface Versions {
+  /** A further version before this time would be late. */
+  readonly finalBeforeMs: number
+  /** The versions that were valid before this time may have been deleted. */
+  readonly expiredBeforeMs: number
+}
+
 /** The services that a task provides to its operators. */
 export class Scope {
   readonly context: TaskContext
@@ -90,6 +98,8 @@ export class Scope {
   rejectResult: ((result: Item, error: unknown) => void) | null = null
   readonly guardedStores = new Map<string, Store>()
   readonly storedTimes: StoredTimes
+  /** Each returns an operator's fields for the metadata of the task's first offset. */
+  readonly fields: (() => string[])[] = []
   /** The operators whose results wait for event time. */
   readonly timed: { reportOpenResults(): void }[] = []
   /** The number of operators that take no input until their calls have finished, because a barrier waits for them. */
@@ -100,8 +110,12 @@ export class Scope {
   lateCount = 0
   /** The controllers of the handler calls that have a timeout. */
   readonly timedCalls = new Set<AbortController>()
-  /** The event times of the repartitioned streams that join a versioned table, keyed by the table's store. */
+  /** The event times of the streams that join a versioned table, keyed by the table's store. */
   readonly joinedTimes = new Map<string, InputTime[]>()
+  /** The versioned tables, by store. */
+  readonly versions = new Map<string, Versions>()
+  /** The task's inputs, by topic. */
+  readonly inputs = new Map<string, { readonly hasBacklog: boolean }>()
   /** The wall-clock time of the last call of `process`. */
   nowMs = 0
   /**
@@ -160,6 +174,11 @@ export class Scope {
 
   store(name: string): Store {
     return this.guardedStores.get(name) ?? this.context.stores.get(name)!
+  }
+
+  /** Whether one of these inputs has unprocessed records, or may have some. */
+  hasBacklog(topics: readonly string[]): boolean {
+    return topics.some((topic) => this.inputs.get(topic)!.hasBacklog)
   }
 
   /** Throws if the commit would fail because of this record. */

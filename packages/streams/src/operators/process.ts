@@ -3,7 +3,7 @@
  *
  *     key                 value
  *     "v" key id          Entry
- *     "s" time key id     the schedule of timers
+ *     "s"…, "t"…          timers (key-timers.ts)
  *     "x" time key id     the schedule of keys that may expire, by the time of a record
  *     "c"…                lists and maps (key-collections.ts)
  *     "e"                 the time of the last timer that fires at the end of a bounded run
@@ -20,13 +20,12 @@ import { Attempts, Failure, type FailureOptions, type FailurePolicy, failureOf }
 import { Calls } from './calls.ts'
 import type { Item, Receiver, StreamRecord } from './item.ts'
 import { deleteCollections, KeyCollections, type KeyList, type KeyMap } from './key-collections.ts'
+import { LISTED_TIMERS_MAX, StoredTimers, type TimerChanges } from './key-timers.ts'
 import { changed, fanOut, isPromise, NOWHERE, type Scope } from './operator.ts'
 import { Schedule } from './schedule.ts'
 import { ROWS } from './tables.ts'
 import { TimedOperator } from './timed.ts'
 
-/** The limit on timers per key, because a key's timers are stored in one entry that is rewritten on each change. */
-const TIMERS_PER_KEY_MAX = 10_000
 const END_KEY = 'e'
 
 /** The value that `process` keeps for the current key. */
@@ -37,7 +36,7 @@ export interface KeyState<S> {
   delete(): void
 }
 
-/** The event-time timers of the current key. A key has at most one timer for each time, and at most 10,000. */
+/** The event-time timers of the current key. A key has at most one timer for each time. */
 export interface KeyTimers {
   /**
    * Sets a timer for a time in ms since the Unix epoch. If that time has already passed in event time, the timer fires right after the
@@ -121,7 +120,8 @@ export class Process extends TimedOperator implements Receiver {
   readonly #attempts: Attempts
   /** Set if a call whose state cannot be stored goes to `failed()`. */
   readonly #checkedStore: StoreDefinition | null
-  readonly #timers = new Schedule(this.store, 's')
+  readonly #storedTimers = new StoredTimers(this.store)
+  readonly #timers = this.#storedTimers.schedule
   readonly #ttlMs: number
   readonly #expiries = new Schedule(this.store, 'x')
   readonly #calls: Calls<Job, void>
@@ -188,7 +188,7 @@ export class Process extends TimedOperator implements Receiver {
 
   protected expire(timeMs: number): boolean {
     if (timeMs === Infinity && this.#endMs === null && this.#calls.isEmpty) {
-      this.#endMs = this.#timers.lastMs
+      this.#endMs = this.#timers.lastMsBy(Infinity)
       this.store.put(END_KEY, this.#endMs)
     }
     const dueMs = timeMs === Infinity ? (this.#endMs ?? -Infinity) : timeMs
@@ -258,13 +258,17 @@ export class Process extends TimedOperator implements Receiver {
   #expireState(id: string, { stored, timeMs }: { stored: Entry | undefined; timeMs: number }): boolean {
     if (stored?.[2] === undefined || timeMs < stored[2] + this.#ttlMs) return false
     deleteCollections(this.store, id)
-    this.#save(id, { stored, entry: [null, stored[1]] })
+    this.#save(id, { stored, entry: [null, stored[1]], hasNewTimers: false })
     return true
   }
 
   /** Each attempt starts from the stored entry, so a failed attempt has no effect. A timer is removed even if its handler fails. */
   #call(job: Job, { stored, item, isTimer }: { stored: Entry | undefined; item: Item; isTimer: boolean }) {
-    const entryOf = (): Entry => [stored?.[0] ?? null, stored?.[1].slice(Number(isTimer)) ?? []]
+    const entryOf = (): Entry => [stored?.[0] ?? null, stored?.[1] ?? []]
+    const timersOf = (): TimerChanges => ({
+      cancelsAll: false,
+      times: new Map(isTimer ? [[item.timestampMs, false]] : null),
+    })
     let call: Call | undefined
     const result = this.#attempts.run(item, (attempted) => {
       call?.finish()
@@ -274,6 +278,7 @@ export class Process extends TimedOperator implements Receiver {
         store: this.store,
         format: this.#format,
         entry: entryOf(),
+        timers: timersOf(),
         item: attempted,
         isTimer,
       })
@@ -293,7 +298,9 @@ export class Process extends TimedOperator implements Receiver {
         entry[2] = isTimer
           ? (stored?.[2] ?? item.timestampMs)
           : Math.max(stored?.[2] ?? 0, this.scope.trustedTimeOf(item))
-      this.#save(job.id, { stored, entry })
+      const timers = outcome instanceof Failure ? timersOf() : call!.timers
+      const hasNewTimers = this.#storedTimers.apply({ id: job.id, listed: entry[1] }, timers)
+      this.#save(job.id, { stored, entry, hasNewTimers })
     }
     return isPromise(result) ? result.then(save) : void save(result)
   }
@@ -301,8 +308,9 @@ export class Process extends TimedOperator implements Receiver {
   /** The handler has succeeded, so it is not retried if its state cannot be stored. */
   #unstorable(id: string, { call, item }: { call: Call; item: Item }): Failure | null {
     if (this.#checkedStore === null) return null
+    const listed = [...call.entry[1], ...call.timers.times.keys()].slice(0, LISTED_TIMERS_MAX)
     // The time of the last record is added to the entry afterwards.
-    const entry = [ROWS + id, [call.entry[0], call.entry[1], TIME_MS_MAX]] as const
+    const entry = [ROWS + id, [call.entry[0], listed, TIME_MS_MAX]] as const
     try {
       for (const one of [entry, ...(call.collections?.written ?? [])]) this.scope.checkStorable(this.#checkedStore, one)
       return null
@@ -311,14 +319,13 @@ export class Process extends TimedOperator implements Receiver {
     }
   }
 
-  #save(id: string, { stored, entry }: { stored: Entry | undefined; entry: Entry }): void {
-    const [before, after] = [new Set(stored?.[1]), new Set(entry[1])]
-    const [removed, added] = [before.difference(after), after.difference(before)]
-    for (const timeMs of removed) this.#timers.remove(timeMs, id)
-    for (const timeMs of added) this.#timers.add(timeMs, id)
+  #save(
+    id: string,
+    { stored, entry, hasNewTimers }: { stored: Entry | undefined; entry: Entry; hasNewTimers: boolean },
+  ): void {
     if (entry[2] !== undefined && stored?.[2] === undefined) this.#expiries.add(entry[2], id)
-    if (removed.size + added.size === 0 && entry[0] === (stored?.[0] ?? null) && entry[2] === stored?.[2]) return
-    if (entry[0] === null && after.size === 0 && entry[2] === undefined) this.store.delete(ROWS + id)
+    if (!hasNewTimers && entry[0] === (stored?.[0] ?? null) && entry[2] === stored?.[2]) return
+    if (entry[0] === null && entry[1].length === 0 && entry[2] === undefined) this.store.delete(ROWS + id)
     else this.store.put(ROWS + id, entry)
   }
 }
@@ -328,7 +335,9 @@ interface CallOptions {
   readonly id: string
   readonly store: Store
   readonly format: Format<unknown>
+  /** Its timers are the stored list, which a call does not modify. */
   readonly entry: Entry
+  readonly timers: TimerChanges
   readonly item: Item
   readonly isTimer: boolean
 }
@@ -359,8 +368,10 @@ class Call {
       at: (timeMs) => void this.#setTimer(timeMs),
       after: (delay) => this.#setTimer(timestampMs + durationMs(delay, 'The delay of a timer')),
       cancel: (timeMs) => {
-        const entry = this.#entry()
-        entry[1] = timeMs === undefined ? [] : entry[1].filter((one) => one !== timeMs)
+        this.#entry()
+        if (timeMs !== undefined) return void this.timers.times.set(timeMs, false)
+        this.timers.cancelsAll = true
+        this.timers.times.clear()
       },
     }
     const emit = (value: unknown): void => {
@@ -375,6 +386,10 @@ class Call {
 
   get entry(): Entry {
     return this.#options.entry
+  }
+
+  get timers(): TimerChanges {
+    return this.#options.timers
   }
 
   finish(): void {
@@ -396,18 +411,14 @@ class Call {
 
   #setTimer(timeMs: number): number {
     const { name, item, isTimer } = this.#options
-    const timers = this.#entry()[1]
+    this.#entry()
     const failure = `Cannot set a timer in "${name}" for ${timeMs}`
     if (!Number.isInteger(timeMs) || timeMs < 0 || timeMs > TIME_MS_MAX) {
       throw new RangeError(`${failure}: the time must be a whole number of ms since the Unix epoch`)
     }
     if (isTimer && timeMs <= item.timestampMs)
       throw new RangeError(`${failure}: it must be later than the timer that fired`)
-    const index = timers.findLastIndex((one) => one <= timeMs)
-    if (timers[index] === timeMs) return timeMs
-    if (timers.length === TIMERS_PER_KEY_MAX)
-      throw new RangeError(`${failure}: the key has reached its limit of ${TIMERS_PER_KEY_MAX} timers`)
-    timers.splice(index + 1, 0, timeMs)
+    this.timers.times.set(timeMs, true)
     return timeMs
   }
 }

@@ -40,9 +40,14 @@ export class Schedule {
     return this.#keys.length === 0 ? Infinity : timeAt(this.#keys[0]!, 1)
   }
 
-  /** The time of the latest entry, or −Infinity. */
-  get lastMs(): number {
-    const [last] = this.#store.range({ from: this.#section, to: this.#end, limit: 1, isReverse: true })
+  /** The time of the latest entry up to `timeMs`, or −Infinity. */
+  lastMsBy(timeMs: number): number {
+    const [last] = this.#store.range({
+      from: this.#section,
+      to: this.#section + timeKey(timeMs + 1),
+      limit: 1,
+      isReverse: true,
+    })
     return last === undefined ? -Infinity : timeAt(last[0], 1)
   }
 

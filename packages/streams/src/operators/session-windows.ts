@@ -5,28 +5,51 @@
  *     key                                       value
  *     "v" key id                                OpenSessions
  *     "s" time key id                           the schedule of keys whose sessions may close
+ *     "o" key id END time(end) time(start)      a spilled Session
+ *     "s" time(end) key id END time(start)      the schedule of spilled sessions
  *     "h" key id END time(start) time(end)      the accumulator of a closed session, in an array, while it is retained
  *     "x" time(end) "h"…                        the schedule of retained sessions
  *
  * A key is scheduled no later than the earliest end of its sessions. Extending a session therefore does not change the schedule.
+ *
+ * Live input leaves a key few open sessions, which share one entry, so a record needs no range read. In a backlog they can be any number.
+ * When the entry is full, all but the last are spilled to entries of their own. A record that touches a spilled session moves it back.
  */
-import { END, keyOf, RecentKeys, scan, TIME_LENGTH, timeAt, timeKey } from '../encoding/keys.ts'
-import type { ReadonlyStore } from '../topology.ts'
+import { END, keyOf, prefixRange, RecentKeys, scan, TIME_LENGTH, timeAt, timeKey } from '../encoding/keys.ts'
+import { estimatedLength, SHARED_LENGTH_MAX } from '../encoding/values.ts'
+import type { ReadonlyStore, StoreKey } from '../topology.ts'
 import type { Item } from './item.ts'
+import type { Scope } from './operator.ts'
 import { Schedule, type Scheduled } from './schedule.ts'
-import { type Windowed, WindowOperator, type WindowQuery } from './windowed.ts'
+import { type Windowed, WindowOperator, type WindowOptions, type WindowQuery } from './windowed.ts'
 
 const OPEN = 'v'
+const SPILLED = 'o'
 const CLOSED = 'h'
+/** The number of sessions that may share an entry. */
+const SHARED_SESSIONS_MAX = 32
 
 type Session = [start: number, end: number, accumulator: unknown]
-/** The sessions are ordered by their start. */
-type OpenSessions = [scheduledMs: number, sessions: Session[]]
+/** The sessions are ordered by their start. No spilled session ends after the last of them, or after `spilledToMs`. */
+type OpenSessions = [scheduledMs: number, sessions: Session[], spilledToMs?: number]
 
 export class SessionWindows extends WindowOperator {
   readonly #closing = new Schedule(this.store, 's')
   readonly #retained = new Schedule(this.store, 'x')
   readonly #recent = new RecentKeys((id) => ({ id, key: OPEN + id }))
+  /** The ids of the changed entries with several sessions. Their size is checked once for each commit, because that reads all of it. */
+  readonly #unmeasured = new Set<string>()
+
+  constructor(scope: Scope, options: WindowOptions) {
+    super(scope, options)
+    scope.stage.flushes.push(() => {
+      for (const id of this.#unmeasured) {
+        const open = this.store.get(OPEN + id) as OpenSessions | undefined
+        if (open !== undefined && isTooLarge(open)) this.#spill(id, open)
+      }
+      this.#unmeasured.clear()
+    })
+  }
 
   push(item: Item): void {
     if (item.key === null) return this.scope.skip(this.name)
@@ -36,10 +59,16 @@ export class SessionWindows extends WindowOperator {
     const openEndMs = this.timeFor(item) - gapMs - graceMs
     const open = (this.store.get(key) as OpenSessions | undefined) ?? [Infinity, []]
     const endMsMin = Math.max(openEndMs, timestampMs - gapMs)
-    if (this.#extend(open[1], item, endMsMin)) return this.store.put(key, open)
+    const maySpillTouch = open.length > 2 && open[2]! >= endMsMin
+    if (!maySpillTouch && this.#extend(open[1], item, endMsMin)) return this.store.put(key, open)
 
     const [scheduledMs, sessions] = open
-    const touched = sessions.filter(([start, end]) => end >= endMsMin && start <= timestampMs + gapMs)
+    const startMsMax = timestampMs + gapMs
+    const touched = sessions.filter((session) => session[1] >= endMsMin && session[0] <= startMsMax)
+    if (maySpillTouch) {
+      touched.push(...this.#takeSpilled(id, { endMsMin, startMsMax }))
+      touched.sort((left, right) => left[0] - right[0])
+    }
     if (touched.length === 0 && timestampMs < openEndMs) return this.emitLate(item)
 
     const merged = this.#merge(touched, item)
@@ -48,12 +77,46 @@ export class SessionWindows extends WindowOperator {
     if (merged[1] < scheduledMs) {
       if (scheduledMs !== Infinity) this.#closing.remove(scheduledMs, id)
       this.#closing.add(merged[1], id)
+      open[0] = merged[1]
     }
-    this.store.put(key, [Math.min(scheduledMs, merged[1]), others])
+    open[1] = others
+    this.#put(id, open)
     if (this.wantsUpdates) this.#emitUpdates(item.key, { touched, merged })
   }
 
-  /** A fast path without allocations for a record that extends the only session of its key. Returns false for any other record. */
+  #put(id: string, open: OpenSessions): void {
+    // A guarded store rejects a large entry at once.
+    const isGuarded = this.store.onUndo !== undefined
+    if (open[1].length > SHARED_SESSIONS_MAX || (isGuarded && isTooLarge(open))) return this.#spill(id, open)
+    if (open[1].length > 1) this.#unmeasured.add(id)
+    this.store.put(OPEN + id, open)
+  }
+
+  #spill(id: string, [scheduledMs, sessions, earlierToMs = 0]: OpenSessions): void {
+    const others = sessions.toSorted((left, right) => left[1] - right[1])
+    const last = others.pop()!
+    for (const session of others) {
+      const [start, end] = session
+      this.store.put(spilledKey(id, { start, end }), session)
+      this.#closing.add(end, id + END + timeKey(start))
+    }
+    this.store.put(OPEN + id, [scheduledMs, [last], Math.max(earlierToMs, others.at(-1)![1])])
+  }
+
+  #takeSpilled(id: string, { endMsMin, startMsMax }: { endMsMin: number; startMsMax: number }): Session[] {
+    const { from, to } = prefixRange(SPILLED + id + END)
+    const taken: Session[] = []
+    for (const [key, session] of scan(this.store, { from: from + timeKey(endMsMin), to }, 1)) {
+      const [start, end] = session as Session
+      if (start > startMsMax) break
+      this.store.delete(key)
+      this.#closing.remove(end, id + END + timeKey(start))
+      taken.push(session as Session)
+    }
+    return taken
+  }
+
+  /** A fast path without allocations for a record that extends the only session of its entry. Returns false for any other record. */
   #extend(sessions: readonly Session[], { timestampMs, value }: Item, endMsMin: number): boolean {
     if (sessions.length !== 1 || this.wantsUpdates) return false
     const session = sessions[0]!
@@ -88,26 +151,38 @@ export class SessionWindows extends WindowOperator {
     return this.takeDue(this.#retained, expiredMs, ({ subject }) => this.store.delete(subject))
   }
 
-  #close({ timeMs, subject: id }: Scheduled): void {
-    const { sizeMs: gapMs, graceMs, retentionMs } = this.shape
-    const [, sessions] = this.store.get(OPEN + id) as OpenSessions
-    const open = sessions.filter(([, end]) => end > timeMs)
-    if (open.length === 0) this.store.delete(OPEN + id)
+  #close({ timeMs, subject }: Scheduled): void {
+    const idLength = subject.indexOf(END)
+    if (idLength < 0) return this.#closeShared(subject, timeMs)
+    const id = subject.slice(0, idLength)
+    const key = spilledKey(id, { start: timeAt(subject, idLength + 1), end: timeMs })
+    const session = this.store.get(key) as Session
+    this.store.delete(key)
+    this.#emitClosed(id, session)
+  }
+
+  #closeShared(id: string, timeMs: number): void {
+    const open = this.store.get(OPEN + id) as OpenSessions
+    const [, sessions] = open
+    open[1] = sessions.filter(([, end]) => end > timeMs)
+    if (open[1].length === 0) this.store.delete(OPEN + id)
     else {
-      const scheduledMs = open.reduce((earliest, [, end]) => Math.min(earliest, end), Infinity)
-      this.#closing.add(scheduledMs, id)
-      this.store.put(OPEN + id, [scheduledMs, open])
+      open[0] = open[1].reduce((earliest, [, end]) => Math.min(earliest, end), Infinity)
+      this.#closing.add(open[0], id)
+      this.#put(id, open)
     }
-    for (const [start, end, accumulator] of sessions) {
-      if (end > timeMs) continue
-      if (!this.isFuture(start)) this.reach(end + gapMs + graceMs + 1)
-      if (retentionMs > 0) {
-        const key = CLOSED + id + END + timeKey(start) + timeKey(end)
-        this.store.put(key, [accumulator])
-        this.#retained.add(end, key)
-      }
-      this.emitFinal(keyOf(id), { start, end, value: accumulator }, end)
+    for (const session of sessions) if (session[1] <= timeMs) this.#emitClosed(id, session)
+  }
+
+  #emitClosed(id: string, [start, end, accumulator]: Session): void {
+    const { sizeMs: gapMs, graceMs, retentionMs } = this.shape
+    if (!this.isFuture(start)) this.reach(end + gapMs + graceMs + 1)
+    if (retentionMs > 0) {
+      const key = CLOSED + id + END + timeKey(start) + timeKey(end)
+      this.store.put(key, [accumulator])
+      this.#retained.add(end, key)
     }
+    this.emitFinal(keyOf(id), { start, end, value: accumulator }, end)
   }
 
   protected get firstEndMs(): number {
@@ -115,11 +190,25 @@ export class SessionWindows extends WindowOperator {
   }
 }
 
+function isTooLarge([, sessions]: OpenSessions): boolean {
+  return sessions.length > 1 && estimatedLength(sessions) > SHARED_LENGTH_MAX
+}
+
+function spilledKey(id: string, { start, end }: { start: number; end: number }): StoreKey {
+  return SPILLED + id + END + timeKey(end) + timeKey(start)
+}
+
 export function* readSessions(store: ReadonlyStore, { id, fromMs, toMs }: WindowQuery): Generator<Windowed<unknown>> {
   const prefix = CLOSED + id + END
   for (const [key, entry] of scan(store, { from: prefix + timeKey(fromMs), to: prefix + timeKey(toMs + 1) })) {
     const [value] = entry as [unknown]
     yield { start: timeAt(key, prefix.length), end: timeAt(key, prefix.length + TIME_LENGTH), value }
+  }
+  const { from, to } = prefixRange(SPILLED + id + END)
+  for (const [, session] of scan(store, { from: from + timeKey(fromMs), to })) {
+    const [start, end, value] = session as Session
+    if (start > toMs) break
+    if (start >= fromMs) yield { start, end, value }
   }
   for (const [start, end, value] of (store.get(OPEN + id) as OpenSessions | undefined)?.[1] ?? []) {
     if (start >= fromMs && start <= toMs) yield { start, end, value }

@@ -6,10 +6,12 @@
  *     key                           value
  *     "v" key id END time(start)    WindowEntry
  *     "r" key id END time           the values of the records with that timestamp
+ *     "r" key id END time time(n)   further such values, if they are too large for one entry
  *     "s" time(end) key id          the schedule of open windows
  *     "x" time store key            the schedule of records and closed windows to delete
  */
 import { END, keyId, keyOf, scan, timeAt, timeKey } from '../encoding/keys.ts'
+import { estimatedLength, SHARED_LENGTH_MAX } from '../encoding/values.ts'
 import type { ReadonlyStore } from '../topology.ts'
 import type { Item } from './item.ts'
 import { Schedule, type Scheduled } from './schedule.ts'
@@ -23,6 +25,8 @@ type Records = readonly (readonly [timestampMs: number, values: readonly unknown
 export class SlidingWindows extends WindowOperator {
   readonly #closing = new Schedule(this.store, 's')
   readonly #expiring = new Schedule(this.store, 'x')
+  /** The estimated lengths of the entries that have several values. */
+  readonly #lengths = new WeakMap<unknown[], number>()
 
   push(item: Item): void {
     if (item.key === null) return this.scope.skip(this.name)
@@ -44,13 +48,32 @@ export class SlidingWindows extends WindowOperator {
   /** Returns the records that define or belong to a window that the new record affects, including the new one. */
   #addRecord(id: string, { timestampMs, value }: Item): Records {
     const prefix = RECORDS + id + END
-    const key = prefix + timeKey(timestampMs)
     const reachMs = this.shape.sizeMs + 1
-    const values = (this.store.get(key) as unknown[] | undefined) ?? []
-    if (values.push(value) === 1) this.#expiring.add(timestampMs + reachMs, key)
-    this.store.put(key, values)
     const range = { from: prefix + timeKey(timestampMs - reachMs), to: prefix + timeKey(timestampMs + reachMs + 1) }
-    return Array.from(scan(this.store, range), ([at, stored]) => [timeAt(at, prefix.length), stored as unknown[]])
+    const records = Array.from(
+      scan(this.store, range),
+      ([at, values]) => [timeAt(at, prefix.length), values as unknown[]] as const,
+    )
+    const from = records.findLastIndex(([timeMs]) => timeMs < timestampMs) + 1
+    const to = records.findLastIndex(([timeMs]) => timeMs <= timestampMs) + 1
+    const isAppended = to > from && this.#append(records[to - 1]![1], value)
+    const index = isAppended ? to - 1 : to
+    const key = prefix + timeKey(timestampMs) + (index === from ? '' : timeKey(index - from))
+    if (!isAppended) {
+      records.splice(index, 0, [timestampMs, [value]])
+      this.#expiring.add(timestampMs + reachMs, key)
+    }
+    this.store.put(key, records[index]![1])
+    return records
+  }
+
+  /** Returns false if the entry is full. */
+  #append(values: unknown[], value: unknown): boolean {
+    const length = (this.#lengths.get(values) ?? estimatedLength(values)) + estimatedLength(value)
+    if (length > SHARED_LENGTH_MAX) return false
+    this.#lengths.set(values, length)
+    values.push(value)
+    return true
   }
 
   #update(item: Item, { id, start, records }: { id: string; start: number; records: Records }): void {

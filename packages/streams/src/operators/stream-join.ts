@@ -11,6 +11,7 @@
  *     "s" time(last match) side key id END n       the schedule of records that had no match when they arrived
  */
 import { END, keyId, keyOf, PAGE_ENTRIES, timeKey } from '../encoding/keys.ts'
+import { estimatedLength, SHARED_LENGTH_MAX } from '../encoding/values.ts'
 import type { StoreKey } from '../topology.ts'
 import type { Item, Receiver } from './item.ts'
 import type { Scope } from './operator.ts'
@@ -19,12 +20,12 @@ import type { JoinOptions } from './table-joins.ts'
 import { TimedOperator } from './timed.ts'
 
 const BUCKETS = 'v'
-/** A bucket is rewritten for each record, so the records of a hot key are moved into separate chunks of this size. */
+/** A bucket is rewritten for each record, so the records of a hot key are moved into separate chunks of up to this many. */
 const CHUNK_RECORDS = 16
 
 export type Side = 'l' | 'r'
 type Stored = [timestampMs: number, value: unknown]
-type Bucket = [chunkCount: number, recent: Stored[]]
+type Bucket = [chunkCount: number, recent: Stored[], recentLength?: number]
 
 /** A right record joins a left one if it is at most `beforeMs` earlier or `afterMs` later. */
 export interface JoinWindow {
@@ -56,7 +57,7 @@ export class StreamJoin extends TimedOperator {
     const keepsUnmatched = kind === 'outer' || (kind === 'left' && side === 'l')
     if (key === null && !keepsUnmatched) return this.scope.skip(this.name)
     if (timestampMs < this.timeFor(item) - graceMs) {
-      this.reportLate()
+      this.reportLate(item)
       return late.push(item)
     }
     const own: Stored = [timestampMs, value]
@@ -102,10 +103,21 @@ export class StreamJoin extends TimedOperator {
 
   /** Returns the record's index in its bucket. */
   #append(key: StoreKey, stored: Stored): number {
-    const [chunkCount, recent] = (this.store.get(key) as Bucket | undefined) ?? [0, []]
+    const bucket = this.store.get(key) as Bucket | undefined
+    if (bucket === undefined) {
+      this.store.put(key, [0, [stored]])
+      return 1
+    }
+    const [chunkCount, recent, recentLength = estimatedLength(recent)] = bucket
+    const length = recentLength + estimatedLength(stored)
+    if (length > SHARED_LENGTH_MAX && recent.length > 0) {
+      this.store.put(key + END + chunkCount, recent)
+      this.store.put(key, [chunkCount + 1, [stored]])
+      return (chunkCount + 1) * CHUNK_RECORDS + 1
+    }
     const isFull = recent.push(stored) === CHUNK_RECORDS
     if (isFull) this.store.put(key + END + chunkCount, recent)
-    this.store.put(key, isFull ? [chunkCount + 1, []] : [chunkCount, recent])
+    this.store.put(key, isFull ? [chunkCount + 1, []] : [chunkCount, recent, length])
     return chunkCount * CHUNK_RECORDS + recent.length
   }
 

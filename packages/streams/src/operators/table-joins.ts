@@ -38,23 +38,36 @@ const FOREIGN_KEYS = 'f'
 const SUBSCRIPTIONS = 'v'
 
 /** Joins a stream with a table. Only stream records trigger results, and only the stream's event time is forwarded. */
-export function streamTableJoin(table: TableLookup, options: JoinOptions & { skip(): void }): Receiver {
+export function streamTableJoin(
+  table: TableLookup,
+  options: JoinOptions & { skip(): void; miss(item: Item): void },
+): Receiver {
   const { kind, combine, next } = options
   return relay(next, (item) => {
     if (item.key === null && kind === 'inner') return options.skip()
     const row = item.key === null ? null : table.valueAt(item.key, item.timestampMs)
+    if (row === null && item.key !== null) options.miss(item)
     if (row !== null || kind === 'left') next.push(changed(item, item.key, combine(item.value, row, item.key)))
   })
 }
 
-/** Makes the versioned table in `store` retain the versions that a lagging joined stream still needs. */
-export function retainingVersions(scope: Scope, { store, join }: { store: string; join: Receiver }): Receiver {
-  const time: InputTime = { watermarkMs: -Infinity, idleAsOfMs: null }
+/** Makes the versioned table in `store` retain the versions that a joined stream still needs, as long as that stream may be lagging. */
+export function retainingVersions(
+  scope: Scope,
+  { store, join, mayLag }: { store: string; join: Receiver; mayLag(): boolean },
+): Receiver {
+  let reachedMs = -Infinity
+  const time: InputTime = {
+    get watermarkMs() {
+      return mayLag() ? reachedMs : Infinity
+    },
+    idleAsOfMs: null,
+  }
   getOrInsert(scope.joinedTimes, store, () => []).push(time)
   return {
     push: (item) => join.push(item),
     advance(watermarkMs, idleAsOfMs) {
-      time.watermarkMs = watermarkMs
+      reachedMs = watermarkMs
       time.idleAsOfMs = idleAsOfMs
       join.advance(watermarkMs, idleAsOfMs)
     },

@@ -5,18 +5,20 @@
  *     "v" key id              Row
  *     "h" key id END time     versioned tables: an earlier value or null, in an array
  *     "x" time key id         versioned tables: the expiry schedule, in which each version expires the earlier versions
+ *     "e"                     versioned tables: `expiredBeforeMs`
  */
 import { END, keyId, scan, timeKey } from '../encoding/keys.ts'
 import { copyValue } from '../encoding/values.ts'
 import type { ReadonlyStore, Store } from '../topology.ts'
 import type { Item, Receiver } from './item.ts'
-import { changed, NO_HEADERS, NOWHERE, relay, type Scope } from './operator.ts'
+import { changed, NO_HEADERS, NOWHERE, relay, type Scope, type Versions } from './operator.ts'
 import { Schedule, type Scheduled } from './schedule.ts'
 import { TimedOperator } from './timed.ts'
 import type { Fold } from './windowed.ts'
 
 export const ROWS = 'v'
 const HISTORY = 'h'
+const EXPIRED_KEY = 'e'
 /** What remains of a number after a group's last row is subtracted is a rounding error if it is below this share of the number. */
 const ROUNDING_SHARE_MAX = 1e-6
 
@@ -83,7 +85,8 @@ export function derived({ key, watermarkMs, signal, origin }: Item, value: unkno
 }
 
 /** Orders the versions of a key by event time. Only changes of the latest version are forwarded. */
-export class VersionedTable extends TimedOperator implements Receiver {
+export class VersionedTable extends TimedOperator implements Receiver, Versions {
+  expiredBeforeMs = (this.store.get(EXPIRED_KEY) as number | undefined) ?? -Infinity
   readonly #historyMs: number
   readonly #retainedTime = this.scope.combinedTime()
   readonly #next: Receiver
@@ -93,12 +96,17 @@ export class VersionedTable extends TimedOperator implements Receiver {
     super(scope, name, historyMs)
     this.#historyMs = historyMs
     this.#next = next
+    scope.versions.set(name, this)
+  }
+
+  get finalBeforeMs(): number {
+    return this.watermarkMs - this.#historyMs
   }
 
   push(item: Item): void {
     if (item.key === null) return this.scope.skip(this.name)
     const { value, timestampMs } = item
-    if (timestampMs < this.timeFor(item) - this.#historyMs) return this.reportLate()
+    if (timestampMs < this.timeFor(item) - this.#historyMs) return this.reportLate(item)
     const id = keyId(item.key)
     const latest = this.store.get(ROWS + id) as Row | undefined
     if (latest !== undefined || value === null) this.#versions.add(timestampMs, id)
@@ -114,15 +122,19 @@ export class VersionedTable extends TimedOperator implements Receiver {
   }
 
   protected expire(): boolean {
-    // While a backlog is processed, a repartitioned stream can lag the table by any amount, and still needs the versions at its own event
-    // time.
+    // While a backlog is processed, a stream can lag the table by any amount, and still needs the versions at its own event time.
     const streams = this.scope.joinedTimes.get(this.name) ?? []
     const own = { watermarkMs: this.watermarkMs, idleAsOfMs: null }
-    const timeMs = this.#retainedTime.of([own, ...streams], this.scope.readMs).watermarkMs
+    let timeMs = this.#retainedTime.of([own, ...streams], this.scope.readMs).watermarkMs
+    // The history counts from the last version that the stream has reached, as it does when the table is not ahead.
+    if (timeMs < own.watermarkMs && this.#versions.firstMs < timeMs - this.#historyMs)
+      timeMs = this.#versions.lastMsBy(timeMs)
     return this.takeDue(this.#versions, timeMs - this.#historyMs, (version) => this.#expireBefore(version))
   }
 
   #expireBefore({ timeMs, subject: id }: Scheduled): void {
+    this.expiredBeforeMs = Math.max(this.expiredBeforeMs, timeMs)
+    this.store.put(EXPIRED_KEY, this.expiredBeforeMs)
     const from = HISTORY + id + END
     for (const [key] of scan(this.store, { from, to: from + timeKey(timeMs) })) this.store.delete(key)
     const latest = this.store.get(ROWS + id) as Row | undefined

@@ -145,9 +145,9 @@ export abstract class TimedOperator {
     next.push(this.scope.result(key, value, timestampMs))
   }
 
-  protected reportLate(): void {
+  protected reportLate(item: Item): void {
     this.scope.lateCount++
-    this.scope.context.report({ type: 'late', source: this.name })
+    this.scope.context.report({ type: 'late', source: this.name }, this.timeFor(item) - item.timestampMs)
   }
 
   #watchForStall(watermarkMs: number): void {

@@ -95,7 +95,7 @@ export abstract class WindowOperator extends TimedOperator implements Receiver {
   }
 
   protected emitLate(item: Item): void {
-    this.reportLate()
+    this.reportLate(item)
     this.#options.late.push(item)
   }
 

@@ -6,6 +6,7 @@ import { listOffsets } from '@ottla/client'
 import type { ConsumerRecord, fetchOnce, NewOffset } from '@ottla/client/consumer'
 import { ProtocolError } from '@ottla/protocol'
 import type { Change, Checkpoint, InputPosition, InputProgress, Subtopology, Task, TaskContext } from '../topology.ts'
+import type { BacklogEnds } from './backlog-ends.ts'
 import { ChangelogReplay, type TaskHost } from './changelog-replay.ts'
 import { StreamsError } from './errors.ts'
 import type { GlobalTables } from './global-tables.ts'
@@ -34,6 +35,7 @@ export interface OpeningTask {
 
 export interface ActiveTaskOptions extends TaskSpec {
   readonly globals: GlobalTables
+  readonly backlogEnds: BacklogEnds
   /** Resolves when the catalog allows the topology to process records. */
   readonly activated: (task: OpeningTask) => Promise<void>
   /** Fetches the committed offsets as the current member. */
@@ -178,7 +180,8 @@ export class ActiveTask {
       stopsAtMs,
       partitionsConfirmedMs,
       globalStores: globals.stores,
-      report: (event) => context.report(event),
+      backlogEndOf: (topic) => this.#options.backlogEnds.request(topic, partition),
+      report: (event, behindMs) => context.report(event, behindMs),
       refusalOf: this.#options.refusalOf,
       trace: tracing && ((record, step) => tracing.step(context.topology.applicationId, record, step)),
     })
@@ -264,7 +267,8 @@ export class ActiveTask {
     const { nextOffset } = reader
     const state = nextOffset >= reader.position.untilOffset ? 'ended' : reader.isCaughtUp ? 'caught-up' : 'lagging'
     const isBlocked = state === 'ended' ? this.#options.endsAtTransaction(topic, this.spec.partition) : reader.isBlocked
-    input.progress = { nextOffset, state, confirmedMs: reader.confirm(nowMs), isBlocked }
+    const endOffset = reader.position.lastStableOffset
+    input.progress = { nextOffset, endOffset, state, confirmedMs: reader.confirm(nowMs), isBlocked }
     task.add(topic, records, input.progress)
     const { topology, counters } = this.#host.context
     if (topology.sourceTopics.includes(topic)) counters.processedRecords += records.length

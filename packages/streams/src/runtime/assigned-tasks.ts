@@ -114,6 +114,7 @@ export class AssignedTasks {
   }
 
   close(): void {
+    this.#options.backlogEnds.close()
     this.globals.close()
     this.assign({ active: [], standby: [], warmUp: [] })
   }

@@ -1,35 +1,31 @@
 /** Decides where a run with `until` stops reading its sources, and when it is complete. */
-import { type Isolation, listOffsets } from '@ottla/client'
 import { partitionKey } from '@ottla/client/consumer'
 import type { AssignedTasks } from './assigned-tasks.ts'
 import type { Commit } from './committer.ts'
 import type { InstanceContext } from './context.ts'
 import type { Layout } from './layout.ts'
+import { listTopicOffsets, type Offsets, partitionsOf } from './topic-offsets.ts'
 
 export class BoundedRun {
   /** The wall-clock time at which the end offsets were known, if the run leaves its windows open. */
   readonly stopsAtMs: number | null
   readonly #context: InstanceContext
-  readonly #sourceEnds: ReadonlyMap<string, number>
+  readonly sourceEnds: Offsets
   /** The high watermarks of the sources, which exceed their ends where a transaction is open. */
-  readonly #writtenEnds: ReadonlyMap<string, number>
+  readonly #writtenEnds: Offsets
   /** The end offsets of the repartition topics. Null if a commit has written to such a topic since the offsets were listed. */
-  #repartitionEnds: ReadonlyMap<string, number> | null = null
+  #repartitionEnds: Offsets | null = null
 
   /** Starts a bounded run over the records that are committed at this point. */
   static async open(context: InstanceContext, layout: Layout, signal: AbortSignal): Promise<BoundedRun> {
-    const call = { layout, topics: context.topology.sourceTopics, signal }
-    const writtenEnds = await listEnds(context, { ...call, isolation: 'read_uncommitted' })
-    return new BoundedRun(context, await listEnds(context, { ...call, isolation: 'read_committed' }), writtenEnds)
+    const call = { partitions: partitionsOf(layout, context.topology.sourceTopics), signal }
+    const writtenEnds = await listTopicOffsets(context, { ...call, at: 'end' })
+    return new BoundedRun(context, await listTopicOffsets(context, { ...call, at: 'stable-end' }), writtenEnds)
   }
 
-  private constructor(
-    context: InstanceContext,
-    sourceEnds: ReadonlyMap<string, number>,
-    writtenEnds: ReadonlyMap<string, number>,
-  ) {
+  private constructor(context: InstanceContext, sourceEnds: Offsets, writtenEnds: Offsets) {
     this.#context = context
-    this.#sourceEnds = sourceEnds
+    this.sourceEnds = sourceEnds
     this.#writtenEnds = writtenEnds
     this.stopsAtMs = context.settings.until === 'caught-up' ? context.client.ports.clock.wallMs() : null
   }
@@ -37,13 +33,13 @@ export class BoundedRun {
   /** Returns undefined for a repartition topic. A source partition that was added during the run is not read. */
   endOffsetOf(topic: string, partition: number): number | undefined {
     if (!this.#context.topology.sourceTopics.includes(topic)) return undefined
-    return this.#sourceEnds.get(partitionKey({ topic, partition })) ?? 0
+    return this.sourceEnds.get(partitionKey({ topic, partition })) ?? 0
   }
 
   /** Whether an open transaction hides records of a source partition from this run, so that the partition is not quiet. */
   isBlocked(topic: string, partition: number): boolean {
     const key = partitionKey({ topic, partition })
-    return (this.#writtenEnds.get(key) ?? 0) > (this.#sourceEnds.get(key) ?? 0)
+    return (this.#writtenEnds.get(key) ?? 0) > (this.sourceEnds.get(key) ?? 0)
   }
 
   /**
@@ -63,26 +59,12 @@ export class BoundedRun {
   /** Called after a commit. Sub-topologies can form cycles, so finished tasks may still have records in flight between them. */
   async isComplete(tasks: AssignedTasks, signal: AbortSignal): Promise<boolean> {
     if (!tasks.areFinished) return false
-    const call = { layout: tasks.host.layout, topics: this.#context.topology.repartitionTopics, signal }
-    this.#repartitionEnds ??= await listEnds(this.#context, { ...call, isolation: 'read_uncommitted' })
+    const call = { partitions: partitionsOf(tasks.host.layout, this.#context.topology.repartitionTopics), signal }
+    this.#repartitionEnds ??= await listTopicOffsets(this.#context, { ...call, at: 'end' })
     const ends = this.#repartitionEnds
     const offsets = tasks.running.flatMap((task) => task.offsets)
     const isComplete = tasks.areFinished && offsets.every((one) => one.offset >= (ends.get(partitionKey(one)) ?? 0))
     if (isComplete && this.stopsAtMs !== null) for (const task of tasks.running) task.reportOpenResults()
     return isComplete
   }
-}
-
-async function listEnds(
-  context: InstanceContext,
-  call: { layout: Layout; topics: readonly string[]; isolation: Isolation; signal: AbortSignal },
-): Promise<Map<string, number>> {
-  const { layout, topics, isolation, signal } = call
-  const queries = topics.flatMap((topic) => {
-    const length = layout.partitionCounts.get(topic)!
-    return Array.from({ length }, (_, partition) => ({ topic, partition, at: 'end' as const }))
-  })
-  const list = () => listOffsets(context.client, queries, { isolation, signal })
-  const ends = await context.retry('list the end offsets', list, { signal })
-  return new Map(ends.map((end) => [partitionKey(end), end.offset]))
 }

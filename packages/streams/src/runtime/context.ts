@@ -1,6 +1,7 @@
 /** The context shared by the components of an instance: the client, the settings, events and counters, and the retry policy. */
 import { type Client, isRetriable, retryRequest } from '@ottla/client'
-import type { TaskEvent, TaskReport, Topology } from '../topology.ts'
+import type { TaskReport, Topology } from '../topology.ts'
+import { type Dropped, describeDropped } from './dropped-records.ts'
 import { asError } from './errors.ts'
 import type { Settings, StreamsEvent, WarningCode } from './options.ts'
 
@@ -9,14 +10,12 @@ const RETRY_REPORT_INTERVAL_MS = 30_000
 /** The same for a stalled operator. */
 const STALL_REPORT_INTERVAL_MS = 3_600_000
 
-type CountedType = Exclude<TaskEvent['type'], 'mispartitioned' | 'stalled'> | 'past-retention'
-
 export class InstanceContext {
   readonly client: Client
   readonly topology: Topology
   readonly settings: Settings
   readonly counters = { processedRecords: 0, restoredRecords: 0, commits: 0, rollbacks: 0, rebalances: 0 }
-  readonly dropped = new Map<string, { readonly type: string; readonly source: string; count: number }>()
+  readonly dropped = new Map<string, Dropped>()
   readonly #stallReportedMs = new Map<string, number>()
   readonly #reportedOpen = new Set<string>()
 
@@ -42,12 +41,12 @@ export class InstanceContext {
     else this.client.events.warn(code, `${this.topology.applicationId}: ${message}`)
   }
 
-  report(event: TaskReport): void {
+  report(event: TaskReport, behindMs = 0): void {
     const { type, source } = event
     if (type === 'mispartitioned') return this.emit({ type, source, level: 'warn', message: event.message })
     if (type === 'stalled') return this.#reportStall(source)
     if (type === 'no-later-records') return this.#reportOpen(source)
-    this.count({ type, source }, { count: 1, text: null })
+    this.count({ type, source, count: 'count' in event ? event.count : 1, behindMsMax: behindMs })
   }
 
   #reportOpen(source: string): void {
@@ -72,18 +71,30 @@ export class InstanceContext {
   }
 
   /** Counts records, and warns about the first of each type and source. */
-  count(
-    { type, source }: { type: CountedType; source: string },
-    { count, text }: { count: number; text: string | null },
-  ): void {
+  count(records: Dropped): void {
+    const { type, source } = records
     const known = this.dropped.get(`${type} ${source}`)
     if (known !== undefined) {
-      known.count += count
+      known.count += records.count
+      known.behindMsMax = Math.max(known.behindMsMax, records.behindMsMax)
       return
     }
-    this.dropped.set(`${type} ${source}`, { type, source, count })
-    const message = `${text ?? describe(type, source)}. Further occurrences are only counted in the metric "dropped"`
-    this.emit({ type, source, level: 'warn', message })
+    this.dropped.set(`${type} ${source}`, records)
+    const message = `${describeDropped({ ...records, count: 1 })}. Further occurrences are only counted in the metric "dropped"`
+    // Applications may handle each type of event exhaustively, so these two are process warnings.
+    if (type === 'unread-row' || type === 'past-history') this.warn('OTTLA_MISSED_ROW', message)
+    else this.emit({ type, source, level: 'warn', message })
+  }
+
+  /** Reports the totals at the end of a batch job. */
+  reportDropped(): void {
+    if (this.dropped.size === 0) return
+    const lines = [
+      `This run has read ${this.counters.processedRecords.toLocaleString('en-US')} records, and some need attention:`,
+      ...Array.from(this.dropped.values(), (records) => `- ${describeDropped(records)}`),
+      `To process them again, run the job with a new id, or after "ottla streams reset ${this.topology.applicationId}"`,
+    ]
+    this.warn('OTTLA_DROPPED_RECORDS', lines.join('\n'))
   }
 
   /** Retries until the signal aborts, because an instance must survive a broker outage. */
@@ -104,18 +115,4 @@ export class InstanceContext {
     const error = asError(cause)
     this.emit({ type: 'retrying', error, level: 'warn', message: `Failed to ${what}; retrying: ${error.message}` })
   }
-}
-
-function describe(type: CountedType, source: string): string {
-  if (type === 'failed') return `A record has failed at "${source}", and was sent to failed()`
-  if (type === 'late') {
-    const causes =
-      'it was out of order by more than grace (raise grace), its window closed while its partition was empty or idle ' +
-      "(set partitionWait: 'forever'), or a run with until: 'end' has closed its window (use until: 'caught-up')"
-    return `A record was late at "${source}": ${causes}. To keep such records, consume late()`
-  }
-  if (type !== 'future') return `A record was ${type} at "${source}"`
-  const advice =
-    'To divert such records, consume failed() or undecodable() of the input. To accept them, raise futureTolerance'
-  return `A record of "${source}" has an event time far in the future, so it was processed without advancing event time. ${advice}`
 }

@@ -5,6 +5,7 @@ import { DisposedError } from '@ottla/client/errors'
 import type { Queryable, Topology } from '../topology.ts'
 import { Activation } from './activation.ts'
 import { AssignedTasks } from './assigned-tasks.ts'
+import { BacklogEnds } from './backlog-ends.ts'
 import { BoundedRun } from './bounded-run.ts'
 import { Committer } from './committer.ts'
 import { InstanceContext } from './context.ts'
@@ -161,7 +162,12 @@ export class Instance implements RunningStreams {
     if (this.#lastMetrics !== null) return this.#lastMetrics
     const { counters, dropped } = this.#context
     const { cacheBytes, metrics: tasks } = this.#tasks
-    return { ...counters, cacheBytes, dropped: Array.from(dropped.values(), (row) => ({ ...row })), tasks }
+    return {
+      ...counters,
+      cacheBytes,
+      dropped: Array.from(dropped.values(), ({ type, source, count }) => ({ type, source, count })),
+      tasks,
+    }
   }
 
   prometheus(): string {
@@ -214,6 +220,7 @@ export class Instance implements RunningStreams {
   async #release(): Promise<void> {
     const { client } = this.#context
     this.#lastMetrics = this.metrics()
+    if (this.#boundedRun !== null) this.#context.reportDropped()
     try {
       if (this.#failure === null) this.#tasks.maintainCopies()
       this.#tasks.close()
@@ -240,7 +247,10 @@ export class Instance implements RunningStreams {
       inputs: this.#inputs,
       changelogs: this.#changelogs,
     }
+    const wake = (): void => this.#wakeUps.notifyAll()
+    const fail = (error: unknown): void => this.#fail(error)
     return new AssignedTasks(host, {
+      backlogEnds: new BacklogEnds(this.#context, { layout, sourceEnds: this.#boundedRun?.sourceEnds, wake, fail }),
       activated: (task) => this.#activation.ensure(task),
       fetchOffsets: (call) => fetchOnce(this.#membership.coordinator, { ...call, identity: this.#identity }),
       endOffsetOf: (topic, partition) => this.#boundedRun?.endOffsetOf(topic, partition),
@@ -248,8 +258,8 @@ export class Instance implements RunningStreams {
       refusalOf: (topic, record) => this.#outputTimes.refusalOf(topic, record),
       stopsAtMs: this.#boundedRun?.stopsAtMs ?? null,
       partitionsConfirmedMs: () => (this.#boundedRun === null ? this.#maintenance.confirmedMs(layout) : Infinity),
-      wake: () => this.#wakeUps.notifyAll(),
-      fail: (error) => this.#fail(error),
+      wake,
+      fail,
     })
   }
 

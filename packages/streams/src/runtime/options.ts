@@ -126,7 +126,11 @@ export type StreamsEventData =
 export type StreamsEvent = StreamsEventData & { readonly level: 'info' | 'warn'; readonly message: string }
 
 /** The codes of the process warnings of an instance. */
-export type WarningCode = 'OTTLA_IGNORED_OPTION' | 'OTTLA_NO_LATER_RECORDS'
+export type WarningCode =
+  | 'OTTLA_IGNORED_OPTION'
+  | 'OTTLA_NO_LATER_RECORDS'
+  | 'OTTLA_MISSED_ROW'
+  | 'OTTLA_DROPPED_RECORDS'
 
 /** The counters since the start of the instance, and its current tasks. */
 export interface StreamsMetrics {
@@ -141,7 +145,8 @@ export interface StreamsMetrics {
   readonly cacheBytes: number
   /**
    * Records that need attention, by operator or topic. The types are `late`, `undecodable`, `skipped`, `failed`, `future` (the event time was
-   * ignored) and `past-retention` (a result that its topic may delete at once).
+   * ignored), `past-retention` (a result that its topic may delete at once), `unread-row` (a join's table had not read the row yet) and
+   * `past-history` (it no longer had the row). Like `processedRecords`, the counts include work that was rolled back.
    */
   readonly dropped: readonly { readonly type: string; readonly source: string; readonly count: number }[]
   readonly tasks: readonly TaskMetrics[]

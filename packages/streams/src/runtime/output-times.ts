@@ -3,6 +3,7 @@ import { DAY_MS } from '@ottla/base/time'
 import { describeConfigs } from '@ottla/client/admin'
 import type { ProducerRecord } from '@ottla/client/producer'
 import type { InstanceContext } from './context.ts'
+import { type Retention, retentionOf } from './retention.ts'
 import { refusalOf } from './topic-limits.ts'
 
 /** By default, brokers reject timestamps that are over an hour ahead, which would fail every retry. The margin allows for clock skew. */
@@ -13,7 +14,7 @@ const DEFAULT_RETENTION_MS = 7 * DAY_MS
 export class OutputTimes {
   readonly #context: InstanceContext
   /** Null for a sink that does not delete records by their timestamps. */
-  readonly #retentions = new Map<string, { readonly retentionMs: number; readonly advice: string } | null>()
+  readonly #retentions = new Map<string, Retention | null>()
   readonly #configs = new Map<string, ReadonlyMap<string, string | null>>()
   /** The sinks that the application may not describe. They are not requested again, because the broker logs each denial. */
   readonly #denied = new Set<string>()
@@ -80,27 +81,12 @@ export class OutputTimes {
         if (timestampMs > latestMs) records[index] = { ...records[index]!, timestampMs: nowMs }
         else if (timestampMs < nowMs - retentionMs) count++
       }
-      if (count === 0) continue
-      const text = `A result for "${topic}" has an event time that is older than the topic's retention, so the broker may delete it at once`
-      this.#context.count({ type: 'past-retention', source: topic }, { count, text: `${text}. ${advice}` })
+      if (count > 0) this.#context.count({ type: 'past-retention', source: topic, count, behindMsMax: 0, advice })
     }
   }
 }
 
-function retentionOf(configs: ReadonlyMap<string, string | null>): { retentionMs: number; advice: string } | null {
-  const retentionMs = Number(configs.get('retention.ms') ?? -1)
-  const agesByTimestamp =
-    configs.get('cleanup.policy')?.includes('delete') === true &&
-    configs.get('message.timestamp.type') !== 'LogAppendTime' &&
-    configs.get('retention.time.basis') !== 'append'
-  if (!agesByTimestamp || retentionMs < 0) return null
-  const setting = configs.has('retention.time.basis')
-    ? 'retention.time.basis=append'
-    : 'message.timestamp.type=LogAppendTime'
-  return { retentionMs, advice: `Set ${setting} on the topic, or raise retention.ms (now ${retentionMs})` }
-}
-
-function assumedRetention(): { retentionMs: number; advice: string } {
+function assumedRetention(): Retention {
   const remedy = 'Set retention.time.basis=append on the topic (Ottla only), or raise retention.ms'
   return {
     retentionMs: DEFAULT_RETENTION_MS,

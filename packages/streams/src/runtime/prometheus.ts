@@ -34,7 +34,7 @@ export function prometheusText(application: string, metrics: StreamsMetrics): st
     ...COUNTERS.map(([name, field, help]) => write(name, help, [[{}, metrics[field]]])),
     write(
       'dropped_records_total',
-      'Records that were late, undecodable, skipped, failed, far in the future or past retention.',
+      'Records that were late, undecodable, skipped, failed, far in the future or past retention, or that missed their row in a join.',
       dropped.map(({ type, source, count }) => [{ type, source }, count]),
     ),
     write('cache_bytes', 'The estimated memory of decoded state.', [[{}, cacheBytes]]),

@@ -5,6 +5,7 @@
  *     "ottla-time:" ms    the watermark, which the console reads. Always the first field
  *     "quiet:" ms         the wall-clock time from which a source partition's wait counts
  *     "reached:"…         operators/stored-times.ts
+ *     "missed:"…          operators/missed-rows.ts
  *     "late:" count       the task's late records, which the console reads. Always the last field
  */
 import type { ConsumerRecord } from '@ottla/client/consumer'
@@ -33,6 +34,8 @@ export abstract class Input {
   /** The watermark of the input, which never decreases and is never Infinity. */
   watermarkMs = -Infinity
   queuedCount = 0
+  /** See `InputProgress`. */
+  endOffset = 0
   protected readonly scope: Scope
   protected readonly idleMs: number
   protected readonly next: Receiver
@@ -54,11 +57,12 @@ export abstract class Input {
 
   add(
     records: readonly ConsumerRecord[],
-    { nextOffset, state, confirmedMs = Infinity, isBlocked = false }: InputProgress,
+    { nextOffset, endOffset = 0, state, confirmedMs = Infinity, isBlocked = false }: InputProgress,
   ): void {
     if (records.length > 0) this.#batches.push(records)
     this.queuedCount += records.length
     this.#nextOffset = nextOffset
+    this.endOffset = Math.max(endOffset, nextOffset)
     this.state = state
     this.confirmedMs = confirmedMs
     this.isBlocked = isBlocked
@@ -67,6 +71,20 @@ export abstract class Input {
   /** Whether the task must wait for this input before it processes another. */
   get isAwaited(): boolean {
     return this.queuedCount === 0 && this.state === 'lagging'
+  }
+
+  get hasBacklog(): boolean {
+    return this.queuedCount > 0 || this.state === 'lagging'
+  }
+
+  /** The offset of the next record to process. */
+  get offset(): number {
+    return this.head?.offset ?? this.#nextOffset ?? 0
+  }
+
+  /** Whether the record that `peek` has decoded has more than watermarks. */
+  get hasEvent(): boolean {
+    return true
   }
 
   get position(): InputPosition | null {

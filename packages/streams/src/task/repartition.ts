@@ -220,6 +220,10 @@ export class RepartitionInput extends Input {
     return this.queuedCount === 0 && (stops || this.#state.isFinished || this.#haveAllEnded)
   }
 
+  override get hasEvent(): boolean {
+    return this.#pack![5].length > 0
+  }
+
   peek(): number {
     this.#pack ??= this.#decode()
     const first = this.#pack[5][0]

@@ -48,7 +48,7 @@ class Source {
     this.scope = new Scope(context as unknown as TaskContext, { ...TIME, ...time })
     this.scope.nowMs = NOW_MS
     const reading = { topic: 't', typed: topicOf({}), timeOf: undefined, keyFormats: [], usesTime: true }
-    const flags = { feedsTable: false, keepsTombstones: false, isJoined: false, loadsFirst: false }
+    const flags = { feedsTable: false, keepsTombstones: false, isJoined: false }
     const receivers = {
       next: this.#receiver(''),
       undecodable: diverts === true ? this.#receiver('diverted ') : NOWHERE,
@@ -415,20 +415,11 @@ const WRITE_TIMES: readonly (readonly [string, Setup, (source: Source) => Source
 for (const [rule, setup, steps, sourceMs] of WRITE_TIMES)
   test(`the time of the newest write is ${rule}`, () => assert.equal(steps(new Source(setup)).scope.sourceMs, sourceMs))
 
-const LOADING = { loadsFirst: true }
 const TURNS: readonly (readonly [string, Setup, (source: Source) => Source, number])[] = [
   ['by its event time', {}, (s) => s.add([500]), 500],
   ['first if its time is far in the future', {}, (s) => s.add([FUTURE_MS]), -Infinity],
   ['first if it has no valid time', {}, (s) => s.process(500).add([-1]), -Infinity],
   ['first if it cannot be decoded', { typed: topicOf({ value: formats.json }) }, (s) => s.add([{}]), -Infinity],
-  ['first while a table has queued records to load', LOADING, (s) => s.add([500]).tick(0), -Infinity],
-  [
-    'first while a table has more records to fetch',
-    LOADING,
-    (s) => s.add([], { state: 'lagging' }).tick(0).add([500]),
-    -Infinity,
-  ],
-  ['by its event time once a table is loaded', LOADING, (s) => s.add([]).tick(0).add([500]), 500],
 ]
 
 for (const [rule, setup, steps, timeMs] of TURNS)

@@ -12,7 +12,7 @@ import type { ConsumerRecord } from '@ottla/client/consumer'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { partitionForKey } from '@ottla/protocol/records'
 import { TIME_MS_MAX } from '../encoding/keys.ts'
-import { reasonOf } from '../operators/errors.ts'
+import { reasonOf, remedyOf, withRemedy } from '../operators/errors.ts'
 import type { Receiver } from '../operators/item.ts'
 import { NOWHERE, type Scope } from '../operators/operator.ts'
 import type { AnyTopic } from '../operators/stateless.ts'
@@ -45,8 +45,6 @@ export interface SourceOptions extends InputOptions {
   readonly isJoined: boolean
   /** The formats that must re-encode each key to its original bytes. */
   readonly keyFormats: readonly TopicKeyFormat[]
-  /** Whether the records that exist at the start are processed before those of the task's other inputs. */
-  readonly loadsFirst: boolean
   readonly undecodable: Receiver
 }
 
@@ -72,7 +70,6 @@ export class SourceInput extends Input {
   #clockFromMs = Infinity
   /** Whether the decoded record is far in the future. */
   #isFuture = false
-  #isLoading: boolean
   #checksPartition: boolean
   #processedCount = 0
 
@@ -82,7 +79,6 @@ export class SourceInput extends Input {
     this.#formats = options.typed.formats
     this.#isAsync = this.#formats.isAsync || options.keyFormats.some(isAsyncKeyFormat)
     this.#checksPartition = options.isJoined
-    this.#isLoading = options.loadsFirst
     const metadata = scope.context.positions.get(this.topic)?.metadata ?? ''
     const [[, timeMs], [, quietSinceMs]] = [METADATA.exec(metadata) ?? [], QUIET_SINCE.exec(metadata) ?? []]
     if (timeMs !== undefined) this.watermarkMs = Number(timeMs)
@@ -107,7 +103,7 @@ export class SourceInput extends Input {
 
   peek(): number | null {
     if (this.#decoded === null && !this.#decodeHead()) return null
-    return this.#isLoading || this.#isFuture ? -Infinity : this.#timeMs
+    return this.#isFuture ? -Infinity : this.#timeMs
   }
 
   /** Returns false while the record is decoded asynchronously. */
@@ -175,7 +171,6 @@ export class SourceInput extends Input {
   }
 
   tick(nowMs: number): void {
-    if (this.queuedCount === 0 && this.state !== 'lagging') this.#isLoading = false
     const { stopsAtMs } = this.scope.context
     // Until a record is decoded, it is unknown whether it has an event time, so an idle input stays idle.
     const staysIdle = this.isDecoding && this.state === 'caught-up'
@@ -288,18 +283,20 @@ export class SourceInput extends Input {
     const time = timeOf === undefined ? timestampMs : timeOf(value, { key, timestampMs })
     const timeMs = typeof time === 'number' ? time : msOfDate(time)
     if (timeMs !== null && timeMs >= 0 && timeMs <= TIME_MS_MAX) return Math.floor(timeMs)
+    if (timeOf !== undefined && timeMs !== null && timeMs < 0 && timeMs >= -TIME_MS_MAX) {
+      const text = `${formatIsoTime(timeMs)} is before 1970, where Kafka's timestamps begin`
+      throw withRemedy(new RangeError(text), 'Add a constant to all event times in the time function')
+    }
     throw new RangeError(`${String(time)} is not a Date or a number of ms since the Unix epoch`)
   }
 
   #divert(record: ConsumerRecord, error: Error): void {
     const { undecodable: receiver } = this.#options
     if (receiver === NOWHERE) {
-      throw new DecodingError(
-        `${error.message}. To continue past such records, consume failed() or undecodable() of this input`,
-        {
-          cause: error.cause,
-        },
-      )
+      const advice =
+        remedyOf(error.cause) ??
+        'If the record is valid, correct the options of this input, and start again. To continue without invalid records, consume failed() or undecodable() of this input'
+      throw new DecodingError(`${error.message}. ${advice}`, { cause: error.cause })
     }
     const { topic, partition, offset, headers } = record
     const { watermarkMs, scope } = this

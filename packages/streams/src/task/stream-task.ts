@@ -6,6 +6,7 @@ import type { Checkpoint, InputPosition, InputProgress, Task } from '../topology
 import { Checkpoints, type Stages } from './checkpoints.ts'
 import type { Input } from './input.ts'
 import { RepartitionInput } from './repartition.ts'
+import { TableWait, type TaskWaits } from './table-waits.ts'
 
 /** How often a saturated task updates the idleness of its inputs. Each update occupies slots in the queues of asynchronous operators. */
 const SATURATED_TICK_MS = 100
@@ -17,6 +18,9 @@ export class StreamTask implements Task {
   readonly #scope: Scope
   /** The inputs, in the order in which they are processed when their timestamps are equal. */
   readonly #inputs: readonly Input[]
+  readonly #waits: readonly TableWait[]
+  /** See `TaskWaits`. */
+  readonly #overtaking: readonly Input[]
   readonly #checkpoints: Checkpoints
   /** The late records that the task's earlier incarnations have committed. */
   readonly #earlierLateCount: number
@@ -30,7 +34,7 @@ export class StreamTask implements Task {
   /** The wall-clock time at which a tick was first skipped, or null if none was skipped since the last tick. */
   #tickSkippedMs: number | null = null
 
-  constructor(scope: Scope, inputs: readonly Input[], stages: Stages) {
+  constructor(scope: Scope, inputs: readonly Input[], { stages, waits }: { stages: Stages; waits: TaskWaits }) {
     const { partition, positions } = scope.context
     const { topic } = inputs[0]!
     const offset = positions.get(topic)?.offset ?? 0
@@ -39,6 +43,9 @@ export class StreamTask implements Task {
     this.#checkpoints = new Checkpoints(scope, stages)
     this.#earlierLateCount = inputs.reduce((count, input) => count + lateCountIn(positions.get(input.topic)), 0)
     this.#inputs = inputs.toSorted((left, right) => Number(right.feedsTable) - Number(left.feedsTable))
+    this.#waits = waits.plans.map((plan) => new TableWait(scope, { plan, table: this.#input(plan.table) }))
+    this.#overtaking = this.#inputs.filter((input) => waits.overtaking.has(input.topic))
+    for (const input of inputs) scope.inputs.set(input.topic, input)
   }
 
   add(topic: string, records: readonly ConsumerRecord[], progress: InputProgress): void {
@@ -140,10 +147,10 @@ export class StreamTask implements Task {
 
   /** The metadata that belongs to the whole task. */
   #fields(): string[] {
-    const { storedTimes, lateCount } = this.#scope
+    const { storedTimes, lateCount, fields } = this.#scope
     const count = this.#earlierLateCount + lateCount
     const histories = storedTimes.fields(Math.max(...this.#inputs.map(({ trailMs }) => trailMs)))
-    return count === 0 ? histories : [...histories, `late:${count}`]
+    return [...histories, ...fields.flatMap((of) => of()), ...(count === 0 ? [] : [`late:${count}`])]
   }
 
   reportOpenResults(): void {
@@ -179,22 +186,20 @@ export class StreamTask implements Task {
     operator!.resume()
   }
 
-  /** The input whose next record is the earliest, or null if that is not known yet. */
+  /** The input to process next, or null if the task must wait. */
   #nextInput(): Input | null {
-    let earliest: Input | null = null
-    let earliestMs = Infinity
-    for (const input of this.#inputs) {
-      if (input.isAwaited) return null
-      const timeMs = input.queuedCount === 0 ? Infinity : input.peek()
-      if (timeMs === null) return null
-      if (timeMs >= earliestMs) continue
-      earliest = input
-      earliestMs = timeMs
-    }
+    let earliest = earliestOf(this.#inputs)
+    if (earliest !== null && this.#isHeld(earliest))
+      earliest = earliestOf(this.#overtaking.filter((input) => input.queuedCount > 0 && !this.#isHeld(input)))
     // A join must not see a table update overtake a record that is still in an asynchronous handler, or the reverse.
     const last = this.#lastInput
     const mustWait = this.#scope.busy.size > 0 && earliest !== last && (earliest?.feedsTable || last?.feedsTable)
     return mustWait ? null : earliest
+  }
+
+  #isHeld(input: Input): boolean {
+    for (const wait of this.#waits) if (wait.holds(input)) return true
+    return false
   }
 
   #step(input: Input): number {
@@ -203,6 +208,21 @@ export class StreamTask implements Task {
     this.#hasWorked = true
     return this.#scope.context.trace?.(input.head!, () => input.step()) ?? input.step()
   }
+}
+
+/** The input whose next record is the earliest, or null if that is not known yet. */
+function earliestOf(inputs: readonly Input[]): Input | null {
+  let earliest: Input | null = null
+  let earliestMs = Infinity
+  for (const input of inputs) {
+    if (input.isAwaited) return null
+    const timeMs = input.queuedCount === 0 ? Infinity : input.peek()
+    if (timeMs === null) return null
+    if (timeMs >= earliestMs) continue
+    earliest = input
+    earliestMs = timeMs
+  }
+  return earliest
 }
 
 function lateCountIn(position: InputPosition | undefined): number {

@@ -1,0 +1,62 @@
+/**
+ * Counts the records that a join has left unmatched although their row was in the table's backlog. A key that finds no row while the table
+ * has unread records is looked up again when it has none. A miss that cannot be checked is counted, because its row may exist.
+ *
+ * The keys are only in memory. The number of their misses is committed with the offsets, so that a restart can count them.
+ */
+import { keyId, keyOf, PAGE_ENTRIES } from '../encoding/keys.ts'
+import type { Scope } from './operator.ts'
+import type { TableLookup } from './tables.ts'
+
+/** The number of keys that a join of a task remembers. */
+const MISSED_KEYS_MAX = 100_000
+
+interface MissOptions {
+  readonly name: string
+  readonly table: TableLookup
+  /** The inputs from which the table is computed. */
+  readonly topics: readonly string[]
+}
+
+export class MissedRows {
+  readonly #scope: Scope
+  readonly #options: MissOptions
+  /** The number of unchecked misses, by key id. */
+  readonly #counts = new Map<string, number>()
+  #uncheckedCount = 0
+
+  constructor(scope: Scope, options: MissOptions) {
+    this.#scope = scope
+    this.#options = options
+    const prefix = `missed:${options.name}:`
+    for (const { metadata } of scope.context.positions.values())
+      for (const field of metadata.split(' '))
+        if (field.startsWith(prefix)) this.#report(Number(field.slice(prefix.length)))
+    scope.fields.push(() => (this.#uncheckedCount === 0 ? [] : [prefix + this.#uncheckedCount]))
+    scope.stage.flushes.push(() => {
+      if (this.#counts.size > 0 && !scope.hasBacklog(options.topics)) scope.deferred.add(this)
+    })
+  }
+
+  add(key: unknown): void {
+    if (!this.#scope.hasBacklog(this.#options.topics)) return
+    const id = keyId(key)
+    const count = this.#counts.get(id) ?? 0
+    if (count === 0 && this.#counts.size === MISSED_KEYS_MAX) return this.#report(1)
+    this.#counts.set(id, count + 1)
+    this.#uncheckedCount++
+  }
+
+  resume(): void {
+    for (const [id, count] of this.#counts.entries().take(PAGE_ENTRIES)) {
+      this.#counts.delete(id)
+      this.#uncheckedCount -= count
+      if (this.#options.table.latest(keyOf(id))[0] !== null) this.#report(count)
+    }
+    if (this.#counts.size > 0) this.#scope.deferred.add(this)
+  }
+
+  #report(count: number): void {
+    this.#scope.context.report({ type: 'unread-row', source: this.#options.name, count })
+  }
+}

@@ -1,0 +1,65 @@
+/** Words the warnings about records that are missing from the results, with their remedies. Pure. */
+import type { MissType, TaskEvent } from '../topology.ts'
+
+export type DroppedType = Exclude<TaskEvent['type'], 'mispartitioned' | 'stalled'> | MissType | 'past-retention'
+
+export interface Dropped {
+  readonly type: DroppedType
+  readonly source: string
+  count: number
+  /** How far the records were behind the watermark, at most. Only for late records. */
+  behindMsMax: number
+  /** Replaces the usual remedy. */
+  readonly advice?: string | undefined
+}
+
+const UNITS = [
+  ['d', 86_400_000],
+  ['h', 3_600_000],
+  ['m', 60_000],
+] as const
+
+export function describeDropped({ type, source, count, behindMsMax, advice }: Dropped): string {
+  const isOne = count === 1
+  const counted = (noun: string): string => (isOne ? `A ${noun}` : `${count.toLocaleString('en-US')} ${noun}s`)
+  const records = counted('record')
+  const [were, have] = isOne ? ['was', 'has'] : ['were', 'have']
+  switch (type) {
+    case 'late':
+      return (
+        `${records} ${were} late at "${source}", up to ${roundedUp(behindMsMax)} behind the watermark. If the input is out of order, ` +
+        "sort it by event time, or raise grace (a table's history) to that. If a window closed while a partition was empty or idle, " +
+        "set partitionWait: 'forever'. If an earlier run with until: 'end' closed it, use until: 'caught-up'. " +
+        'To receive late records, consume late()'
+      )
+    case 'unread-row':
+      return (
+        `${records} found no row at "${source}", because the table had not read it yet: its event time is later. ` +
+        'To join such rows, set loadTableFirst: true on the join. If they did not exist at that time, set it to false'
+      )
+    case 'past-history':
+      return `${records} found no row at "${source}", and ${were} older than the history of the table. Raise its option history`
+    case 'skipped':
+      return (
+        `${records} ${were} skipped at "${source}" for lack of a key or a value. ` +
+        'To keep such records, give each a key with keyBy() or groupBy(), or read the stream with tombstones: true'
+      )
+    case 'failed':
+      return `${records} ${have} failed at "${source}", and ${were} sent to failed()`
+    case 'undecodable':
+      return `${records} ${were} undecodable at "${source}". Check the formats and the time function of that input`
+    case 'future':
+      return (
+        `${records} of "${source}" ${have} an event time far in the future, and ${were} processed without advancing event time. ` +
+        'To divert such records, consume failed() or undecodable() of the input. To accept them, raise futureTolerance'
+      )
+    case 'past-retention':
+      return `${counted('result')} for "${source}" ${have} an event time that is older than the topic's retention, so the broker may delete ${isOne ? 'it' : 'them'} at once. ${advice}`
+  }
+}
+
+/** Returns a `Duration` that is not shorter. */
+function roundedUp(ms: number): string {
+  const [unit, unitMs] = UNITS.find(([, one]) => ms >= 2 * one) ?? ['s', 1000]
+  return `${Math.ceil(ms / unitMs)}${unit}`
+}

@@ -1,0 +1,135 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { average, collect, count, min, StreamsApp, sum, tumbling } from '../index.ts'
+import { pair, textTopic } from '../testing/app-fixture.ts'
+import { openClientOn, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
+
+const RATES = textTopic('rates')
+
+test('a quiet table does not delay a live stream, and a change on another instance is never missed', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const { time } = fixture.broker
+    await createTopics(fixture.client, [{ name: RATES.name, partitions: 3 }])
+    const app = new StreamsApp({ id: 'app' })
+    const rates = app
+      .stream(RATES)
+      .keyBy((rate) => rate[0]!)
+      .toTable('rates', { history: '1h' })
+    const joined: { text: string; delayMs: number }[] = []
+    app
+      .stream(WORDS)
+      .leftJoin('rated', rates, { combine: pair })
+      .forEach((text, { timestampMs }) => void joined.push({ text, delayMs: time.wallMs() - timestampMs }))
+    await using other = await openClientOn(fixture.broker, 'other')
+    await using first = await app.start(fixture.options())
+    await using second = await app.start({ ...fixture.options('second'), kafka: { client: async () => other } })
+    await fixture.until(() =>
+      [first, second].every((one) => one.metrics().tasks.some(({ status }) => status === 'running')),
+    )
+    await using producer = new Producer(fixture.client)
+    for (const partition of [0, 1]) {
+      await producer.sendBatch(
+        RATES.name,
+        ['a', 'd'].map((key) => ({ partition, value: key + partition })),
+      )
+      for (const isQuiet of [false, true]) {
+        await fixture.send(['a', 'd'])
+        await time.sleep(5000)
+        assert.deepEqual(joined.map(({ text }) => text).sort(), [`a+a${partition}`, `d+d${partition}`])
+        for (const { delayMs } of joined.splice(0)) assert.ok(delayMs < (isQuiet ? 20 : 500), `${delayMs} ms`)
+      }
+    }
+  }))
+
+test('a batch job ends with the totals of what it has dropped, and its remedies keep all records', () =>
+  RuntimeFixture.run(async (fixture) => {
+    await createTopics(fixture.client, [{ name: RATES.name, partitions: 2 }])
+    await using producer = new Producer(fixture.client)
+    await producer.send(RATES.name, { key: 'a', value: 'rate' })
+    await producer.sendBatch(
+      WORDS.name,
+      ['10', '7', '1', '8'].map((value) => ({ key: 'a', value })),
+    )
+    const run = async (id: string, { grace, ...join }: { grace: 0 | '9h'; loadTableFirst?: true }) => {
+      const app = new StreamsApp({ id })
+      const words = app.stream(WORDS, { time: (hour) => Number(hour) * 3_600_000 })
+      words.groupByKey().window(tumbling('1h', { grace })).count('hours')
+      words.join('rated', app.table('rates', RATES), { ...join, combine: pair })
+      await app.run({ ...fixture.options(id), until: 'end' })
+      return fixture.warnings.splice(0)
+    }
+    const warnings = await run('first', { grace: 0 })
+    assert.deepEqual(
+      warnings.map(({ code }) => code),
+      ['OTTLA_MISSED_ROW', 'OTTLA_DROPPED_RECORDS'],
+    )
+    assert.match(warnings[1]!.message, /3 records were late at "hours", up to 9h behind.* raise grace/)
+    assert.match(warnings[1]!.message, /4 records found no row at "rated".* loadTableFirst: true/)
+    assert.deepEqual(await run('second', { grace: '9h', loadTableFirst: true }), [])
+  }))
+
+const VALID_RECORDS: Record<string, [define: (app: StreamsApp) => unknown, remedy: RegExp]> = {
+  'a missing number': [
+    (app) =>
+      app
+        .stream(WORDS)
+        .groupByKey()
+        .aggregate(
+          'it',
+          average(() => null as never),
+        ),
+    /skipNulls: true/,
+  ],
+  'a time before 1970': [
+    (app) => app.stream(WORDS, { time: () => new Date('1958-03-01') }),
+    /1958-03-01.* before 1970.* Add a constant/,
+  ],
+  'large state': [
+    (app) =>
+      app
+        .stream(WORDS)
+        .groupByKey()
+        .aggregate(
+          'it',
+          collect(() => 'x'.repeat(600_000)),
+        ),
+    /raise recordBytesMax/,
+  ],
+}
+
+for (const [name, [define, remedy]] of Object.entries(VALID_RECORDS))
+  test(`the error for ${name} has a remedy that keeps the record`, () =>
+    RuntimeFixture.run(async (fixture) => {
+      const app = new StreamsApp({ id: 'app' })
+      define(app)
+      await fixture.send(['a', 'a'])
+      const message = await app.run({ ...fixture.options(), until: 'end' }).then(String, String)
+      assert.match(message, remedy)
+      assert.doesNotMatch(message, /failed\(\)/)
+    }))
+
+test('skipNulls leaves a missing number out of one aggregator, also when a row is replaced', async () => {
+  const app = new StreamsApp({ id: 'app' })
+  const numberOf = (text: string) => (text === 'NA' ? null : Number(text))
+  const skip = { skipNulls: true } as const
+  const words = app.stream(WORDS)
+  const lowest = words.groupByKey().aggregate('lowest', min(numberOf, skip))
+  const totals = words
+    .toTable('rows')
+    .groupBy(() => 'all')
+    .aggregate('totals', { n: count(), total: sum(numberOf, skip), mean: average(numberOf, skip) })
+  const driver = app.test()
+  await driver.send(
+    WORDS,
+    ['a', 'b'].map((key) => ({ key, value: 'NA' })),
+  )
+  assert.deepEqual(await driver.query(totals).get('all'), { n: 2, total: 0, mean: null })
+  await driver.send(
+    WORDS,
+    ['4', 'NA', '6'].map((value) => ({ key: 'a', value })),
+  )
+  assert.deepEqual(await driver.query(totals).get('all'), { n: 2, total: 6, mean: 6 })
+  assert.equal(await driver.query(lowest).get('a'), 4)
+})

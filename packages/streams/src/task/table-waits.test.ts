@@ -1,0 +1,168 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { StreamsApp } from '../application.ts'
+import { MemoryCluster } from '../driver/memory-cluster.ts'
+import type { Stream } from '../dsl/streams.ts'
+import { LEFT, OUT, pair, RIGHT, textTopic } from '../testing/app-fixture.ts'
+import { END_RESEND_MS } from './packs.ts'
+
+const SEEDS = 12
+const byKey = { combine: pair }
+const withOn = { combine: pair, on: (value: string) => value[0] }
+const moved = (stream: Stream<unknown, string>) => stream.keyBy((value) => value[0]!)
+const HISTORY = { history: 100 }
+
+interface Case {
+  define(app: StreamsApp): Stream<string | null, string>[] | Stream<string | null, string>
+  /** The values of each topic. A value is its key, followed by its time. */
+  readonly input: Record<string, string>
+  readonly output: string
+  readonly missedCount?: number
+}
+
+const REPLAY = { l: 'a10 b15 a30 b35 c40 a500', r: 'b5 a20 b25 a300 b900' }
+const AS_OF = 'a10+null a30+a20 a500+a300 b15+b5 b35+b25 c40+null'
+const LATEST = 'a10+a300 a30+a300 a500+a300 b15+b900 b35+b900 c40+null'
+
+const CASES: Record<string, Case> = {
+  'a replay by key keeps the order of event time, and counts the rows that came later': {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), byKey),
+    input: REPLAY,
+    output: AS_OF,
+    missedCount: 1,
+  },
+  'loadTableFirst: false counts nothing': {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), { ...byKey, loadTableFirst: false }),
+    input: REPLAY,
+    output: AS_OF,
+  },
+  'a repartitioned stream waits for its table at the start': {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), withOn),
+    input: REPLAY,
+    output: LATEST,
+  },
+  'a stream waits for a table behind two repartitions': {
+    define: (app) => app.stream(LEFT).leftJoin('j', moved(app.stream(RIGHT).repartition('first')).toTable('t'), byKey),
+    input: REPLAY,
+    output: LATEST,
+  },
+  'a stream waits for a table that its own task helps to compute': {
+    define(app) {
+      const both = app.table('t', RIGHT).join('both', app.table('u', textTopic('x')), { on: () => 'd', combine: pair })
+      return app.stream(LEFT).leftJoin('j', both, withOn)
+    },
+    input: { l: 'a1 d2', r: 'a5 d6', x: 'd9' },
+    output: 'a1+a5+d9 d2+d6+d9',
+  },
+  'a stream does not wait for a table that is computed from it': {
+    define(app) {
+      const stream = app.stream(LEFT)
+      return stream.leftJoin('j', moved(stream).toTable('t', HISTORY), { combine: String })
+    },
+    input: { l: 'a1 d2' },
+    output: 'a1 d2',
+  },
+  'two streams that feed each other’s tables both finish': {
+    define(app) {
+      const [left, right] = [app.stream(LEFT), app.stream(RIGHT)]
+      return [
+        left.leftJoin('j', moved(right).toTable('t', HISTORY), { combine: String }),
+        right.leftJoin('k', moved(left).toTable('u', HISTORY), { combine: String }),
+      ]
+    },
+    input: { l: 'a1 d2', r: 'a3 d4' },
+    output: 'a1 a3 d2 d4',
+  },
+  'a wait for one table does not let another table overtake the stream': {
+    define: (app) =>
+      app
+        .stream(LEFT)
+        .join('k', app.table('t', RIGHT), byKey)
+        .join('j', moved(app.stream(textTopic('x'))).toTable('u', HISTORY), byKey),
+    input: { l: 'a10 a30', r: 'a5 a20 a40', x: 'a1 a25' },
+    output: 'a10+a5+a1 a30+a20+a25',
+  },
+  'a source that also feeds a table without history stays in the order of event time': {
+    define(app) {
+      const rows = app.stream(RIGHT)
+      return app.stream(LEFT).join('j', rows.toTable('u', HISTORY), byKey).join('k', rows.toTable('t'), byKey)
+    },
+    input: { l: 'a10 a30', r: 'a5 a20 a40' },
+    output: 'a10+a5+a5 a30+a20+a20',
+  },
+  'a table that is read ahead keeps the version that a delayed record needs': {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT, HISTORY), byKey),
+    input: { l: 'a1500 a1600 a900', r: 'a0 a1000 a2000 a3000' },
+    output: 'a1500+a1000 a1600+a1000 a900+a0',
+  },
+}
+
+for (const [form, options] of Object.entries({ 'by key': byKey, 'with on': withOn })) {
+  CASES[`loadTableFirst gives the latest rows ${form}`] = {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), { ...options, loadTableFirst: true }),
+    input: REPLAY,
+    output: LATEST,
+  }
+  CASES[`a repartitioned history gives the row of the record's time ${form}`] = {
+    define: (app) => app.stream(LEFT).leftJoin('j', moved(app.stream(RIGHT)).toTable('t', HISTORY), options),
+    input: REPLAY,
+    output: AS_OF,
+  }
+  CASES[`a history that is out of order gives the row of the record's time ${form}`] = {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT, HISTORY), options),
+    input: { l: 'a10 a30', r: 'a90 a20 a5' },
+    output: 'a10+a5 a30+a20',
+  }
+}
+
+function clusterOf({ define, input }: Pick<Case, 'define' | 'input'>): MemoryCluster {
+  const app = new StreamsApp({ id: 'app' })
+  for (const stream of [define(app)].flat()) stream.to(OUT)
+  const cluster = new MemoryCluster(app.compile(), () => 2)
+  for (const [topic, values] of Object.entries(input))
+    for (const value of values.split(' '))
+      cluster.append(topic, { key: value[0]!, value, timestampMs: Number(value.slice(1)) })
+  return cluster
+}
+
+for (const [rule, { output, missedCount = 0, ...one }] of Object.entries(CASES)) {
+  test(rule, async () => {
+    for (let seed = 0; seed < SEEDS; seed++) {
+      const random = seededRandom(`waits ${seed}`)
+      const cluster = clusterOf(one)
+      cluster.isBounded = seed % 2 === 0
+      const restarts = seed % 3 === 0
+      for (let step = 0; step < 40; step++) {
+        const task = cluster.tasks[random.below(cluster.tasks.length)]!
+        if (restarts && random.below(4) === 0) cluster.close(task)
+        await cluster.step(task, 1 + random.below(2))
+      }
+      cluster.nowMs += END_RESEND_MS
+      await cluster.settle()
+      assert.equal(
+        cluster
+          .records(OUT.name)
+          .map(({ value }) => String(value))
+          .sort()
+          .join(' '),
+        output,
+        `seed ${seed}`,
+      )
+      if (restarts) assert.ok(cluster.missedCount >= missedCount, `seed ${seed}`)
+      else assert.equal(cluster.missedCount, missedCount, `seed ${seed}`)
+    }
+  })
+}
+
+test('a record whose version has expired is counted, also after a restart', async () => {
+  const cluster = clusterOf({
+    define: (app) => app.stream(LEFT).join('j', app.table('t', RIGHT, HISTORY), byKey),
+    input: { r: 'a0 a1000 a2000' },
+  })
+  await cluster.settle()
+  for (const task of cluster.tasks) cluster.close(task)
+  for (const key of 'abcd') for (const timestampMs of [999, 1000]) cluster.append('l', { key, value: key, timestampMs })
+  await cluster.settle()
+  assert.deepEqual([cluster.missedCount, cluster.records(OUT.name).length], [1, 1])
+})
