@@ -170,6 +170,19 @@ test('--whole sends the bytes of a file unchanged, and --json takes any JSON as 
   assert.match(await ottla(['produce', 't', '--json'], { file }), /timestamp in line 1 looks like seconds/)
 })
 
+test('warns of timestamps that are past the retention, unless the topic keeps such records', async () => {
+  await using cluster = await withTopics({ t: 1 })
+  const produce = (topic: string, timestamp: number) =>
+    cluster.ottla(['produce', topic, '--json'], { file: jsonLines([{ value: 'a' }, { value: 'b', timestamp }]) })
+  assert.match(
+    await produce('t', Date.UTC(2013, 0, 1)),
+    /back to 2013-01-01.* retention of "t".*retention.time.basis=append/,
+  )
+  assert.doesNotMatch(await produce('t', Date.now() - 3_600_000), /Warning/)
+  await cluster.ottla(['topic', 'create', 'kept', '--config', 'retention.time.basis=append'])
+  assert.doesNotMatch(await produce('kept', Date.UTC(2013, 0, 1)), /Warning/)
+})
+
 test('sends more lines from one read than may be pending at once', async () => {
   await using cluster = await withTopics({ t: 1 })
   await cluster.ottla(['produce', 't'], { file: '\n'.repeat(120_000) })

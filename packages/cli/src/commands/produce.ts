@@ -1,10 +1,11 @@
 /** Implements `ottla produce`, which sends each input line as a record. Within a partition, the order of the lines is preserved. */
 import { aborted, printable } from '@ottla/base'
-import { type Timers, withTimeout } from '@ottla/base/time'
+import { formatIsoTime, type Timers, withTimeout } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
-import { describeTopics } from '@ottla/client/admin'
+import { describeConfigs, describeTopics } from '@ottla/client/admin'
 import { Producer, type ProducerOptions } from '@ottla/client/producer'
 import { isBase64, jsonLines, type LeftOut } from '@ottla/insight/record-json'
+import { retentionOf } from '@ottla/streams/retention'
 import { isLikelySeconds, parseEscapes, UsageError } from '../arguments.ts'
 import type { CommandContext } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
@@ -37,6 +38,8 @@ export interface ProduceOptions extends EncodingOptions {
 
 /** How long an interrupted command waits for pending records to be acknowledged, in ms. */
 const LAST_WAIT_MS_MAX = 10_000
+/** How long the command waits for the topic's settings, in ms. */
+const CONFIGS_WAIT_MS_MAX = 5_000
 const SPACE = 32
 /** A longer line may exceed the topic's max.message.bytes. */
 const USUAL_LINE_BYTES_MAX = 64 * 1024
@@ -79,6 +82,7 @@ export async function produce(context: CommandContext, topic: string, options: P
       `Warning: No line has the key separator "${printable(options.keySeparator)}". To set one key for all records, use --key\n`,
     )
   ended ??= signal.aborted ? signal.reason : null
+  if (sent.stored > 0 && !sent.hasFailed) await warnOfRetention(context, client, { topic, oldestMs: sender.oldestMs })
   if (sent.hasFailed || ended !== null) {
     const advice = sender.lacksPartition && json ? `\n${REPARTITION_ADVICE}` : ''
     throw reportIfInterrupted(context, sent.failure({ ended, nextLine, advice }))
@@ -106,6 +110,22 @@ async function checkTopic(
   return known?.partitions.length ?? 0
 }
 
+/** The records are already stored, so settings that cannot be read are no error. */
+async function warnOfRetention(
+  { signal, streams }: CommandContext,
+  client: Client,
+  { topic, oldestMs }: { topic: string; oldestMs: number },
+): Promise<void> {
+  if (oldestMs === Infinity) return
+  const call = { signal, timeoutMs: CONFIGS_WAIT_MS_MAX }
+  const [described] = await describeConfigs(client, [{ type: 'topic', name: topic }], call).catch(() => [])
+  const retention = retentionOf(new Map(described?.entries.map(({ name, value }) => [name, value])))
+  if (retention === null || oldestMs >= client.ports.clock.wallMs() - retention.retentionMs) return
+  streams.writeError(
+    `Warning: The timestamps go back to ${formatIsoTime(oldestMs)}, which is past the retention of "${topic}", so the broker may delete such records at once. ${retention.advice}\n`,
+  )
+}
+
 interface LineSenderOptions {
   readonly producer: Producer
   readonly topic: string
@@ -127,6 +147,8 @@ class LineSender {
   hasRecords = false
   hasKeys = false
   lacksPartition = false
+  /** The lowest timestamp that a line has set. */
+  oldestMs = Infinity
   readonly #options: LineSenderOptions
   #partitionCount: number
   #acceptedBytes = USUAL_LINE_BYTES_MAX
@@ -172,6 +194,7 @@ class LineSender {
       if (record === null) continue
       this.hasRecords = true
       this.hasKeys ||= record.key !== undefined
+      if ((record.timestampMs ?? -1) >= 0) this.oldestMs = Math.min(this.oldestMs, record.timestampMs!)
       this.#bytes += line.length
       this.#records.push(record)
       this.#lines.push(number)
