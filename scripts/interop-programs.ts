@@ -613,6 +613,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [KAFKA, '6 GB of disk'],
   },
   {
+    name: 'streams-backlog',
+    path: 'compat/streams/backlog.ts',
+    usage: '[OPERATOR…] [--records 300000,3000000]',
+    summary:
+      'Measures the CPU time and memory of each stateful operator of ottla/streams over a small and a large backlog',
+    needs: ['3 GB of disk space'],
+  },
+  {
     name: 'streams-oracle',
     path: 'compat/streams/oracle.ts',
     usage: '[OPERATOR…] [--cases 1000] [--seed TEXT]',

@@ -1,0 +1,205 @@
+/**
+ * Runs each kind of join and window over seeded files, live, as a backfill and interrupted. The results must equal DuckDB's, except for
+ * what the job has counted as dropped. To search further, set STREAMS_SEEDS to a range such as 2-50.
+ */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { DuckDBInstance } from '@duckdb/node-api'
+import { type Random, seededRandom } from '@ottla/base'
+import { formats, listOffsets, TypedTopic } from '@ottla/client'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { Kafka } from '@ottla/client/kafka'
+import { StreamsApp, type StreamsMetrics } from '@ottla/streams'
+import { BrokerProcess } from '../support/broker-process.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+import { waitUntil } from '../support/wait-until.ts'
+import { type Files, filesOf, inputsOf, JOBS, type Job, PARTITIONS, topicsOf } from './streams-history-jobs.ts'
+
+const [FROM_SEED = 0, TO_SEED = 1] = process.env.STREAMS_SEEDS?.split('-').map(Number) ?? []
+const SETTINGS = [
+  'group.initial.rebalance.delay.ms=0',
+  'log.retention.ms=-1',
+  'offsets.topic.num.partitions=1',
+  'transaction.state.log.num.partitions=1',
+]
+const LIVE_UPLOADS = 3
+
+interface Outcome {
+  readonly rows: string[]
+  readonly dropped: Record<string, number>
+}
+
+async function expectedOutcomes(files: Files): Promise<Map<Job, Outcome>> {
+  using directory = new TempDirectory('streams-files')
+  const instance = await DuckDBInstance.create(':memory:', { threads: '1', autoinstall_known_extensions: 'false' })
+  const connection = await instance.connect()
+  const rowsOf = async (query: string) => (await connection.runAndReadAll(query)).getRowsJS().map(String).sort()
+  for (const [name, rows] of Object.entries(files)) {
+    writeFileSync(directory.of(name), JSON.stringify(rows))
+    await connection.run(`create table ${name} as from read_json('${directory.of(name)}')`)
+  }
+  const outcomes = new Map<Job, Outcome>()
+  for (const job of Object.values(JOBS)) {
+    const dropped: Outcome['dropped'] = {}
+    for (const [type, query] of Object.entries(job.dropped ?? {})) dropped[type] = Number(await rowsOf(query))
+    outcomes.set(job, { rows: await rowsOf(job.query), dropped })
+  }
+  instance.closeSync()
+  return outcomes
+}
+
+interface TrialOptions {
+  readonly id: string
+  readonly kafka: Kafka
+  readonly files: Files
+  readonly random: Random
+  readonly directory: TempDirectory
+}
+
+/** One job on topics of its own. */
+class Trial {
+  readonly #job: Job
+  readonly #options: TrialOptions
+  readonly #app: StreamsApp
+  readonly #results: string
+  readonly #dropped: Outcome['dropped'] = {}
+
+  constructor(job: Job, options: TrialOptions) {
+    this.#job = job
+    this.#options = options
+    this.#app = new StreamsApp({ id: options.id, partitionWait: 'forever' })
+    this.#results = `${options.id}.results`
+    job
+      .define(inputsOf(this.#app, options.id))
+      .map(String)
+      .keyBy((_, { key }) => String(key))
+      .to(new TypedTopic(this.#results, { value: formats.text }))
+  }
+
+  /** The table is there at the start, and the stream arrives in parts. A last run closes the windows. */
+  async live(): Promise<void> {
+    await this.#upload('tables')
+    await using running = await this.#app.start(this.#runOptions())
+    for (let part = 0; part < LIVE_UPLOADS; part++) {
+      const { commits } = running.metrics()
+      await this.#upload('streams', { part, of: LIVE_UPLOADS })
+      await Promise.race([running.closed, waitUntil('a commit', () => running.metrics().commits > commits)])
+    }
+    await running.close()
+    this.#count(running.metrics())
+    await this.#finish()
+  }
+
+  async backfill(): Promise<void> {
+    await this.#uploadAll()
+    await this.#finish()
+  }
+
+  /** The job stops after a few small commits, twice, and may lose its state directory. */
+  async interrupted(): Promise<void> {
+    await this.#uploadAll()
+    for (let stops = 0; stops < 2; stops++) {
+      const commits = 1 + this.#options.random.below(2)
+      const options = { ...this.#runOptions(), until: 'end', commitIntervalMs: 1, cacheBytesMax: 20_000 }
+      await using running = await this.#app.start(options)
+      let hasEnded = false
+      const ended = running.closed.finally(() => {
+        hasEnded = true
+      })
+      await Promise.race([ended, waitUntil('commits', () => hasEnded || running.metrics().commits >= commits)])
+      await running.close()
+      this.#count(running.metrics())
+    }
+    await this.#finish()
+  }
+
+  async createTopics(): Promise<void> {
+    const topics = this.#inputs.map((name) => ({ name, partitions: PARTITIONS }))
+    await (await this.#options.kafka.admin()).createTopics([...topics, { name: this.#results, partitions: 1 }])
+  }
+
+  async outcome(): Promise<Outcome> {
+    const client = await this.#options.kafka.client()
+    const partition = { topic: this.#results, partition: 0 }
+    const [end] = await listOffsets(client, [{ ...partition, at: 'end' }], { isolation: 'read_uncommitted' })
+    const assignments = [{ ...partition, from: 'beginning', until: end!.offset } as const]
+    await using reader = await AssignedConsumer.open(client, { assignments, isolation: 'read_committed' })
+    const all = await Array.fromAsync(reader.records(), ({ key, value }) => [String(key), String(value)] as const)
+    const rows = Array.from(this.#job.isTable ? new Map(all) : all, ([, row]) => row)
+    return { rows: rows.sort(), dropped: this.#dropped }
+  }
+
+  get #inputs(): string[] {
+    const { sourceTopics, globalTables } = this.#app.compile()
+    return [...sourceTopics, ...globalTables.map(({ topic }) => topic)]
+  }
+
+  async #uploadAll(): Promise<void> {
+    const sides = ['tables', 'streams'] as const
+    for (const side of this.#options.random.below(2) === 0 ? sides : sides.toReversed()) await this.#upload(side)
+  }
+
+  async #upload(side: 'tables' | 'streams', { part, of } = { part: 0, of: 1 }): Promise<void> {
+    const { id, kafka, files } = this.#options
+    const producer = await kafka.producer()
+    for (const [name, all] of Object.entries(topicsOf(files)[side])) {
+      if (!this.#inputs.includes(`${id}.${name}`)) continue
+      const records = all.slice((all.length * part) / of, (all.length * (part + 1)) / of)
+      await producer.sendBatch(
+        `${id}.${name}`,
+        records.map((record) => ({ ...record, value: JSON.stringify(record.value) })),
+      )
+    }
+  }
+
+  async #finish(): Promise<void> {
+    this.#count(await this.#app.run({ ...this.#runOptions(), until: 'end' }))
+  }
+
+  #count({ dropped }: StreamsMetrics): void {
+    for (const { type, count } of dropped) this.#dropped[type] = (this.#dropped[type] ?? 0) + count
+  }
+
+  /** The timeouts prevent rollbacks on a busy machine, after which records would be counted again. */
+  #runOptions() {
+    const { id, kafka, directory, random } = this.#options
+    const stateDirectory = directory.of(`${id}-${random.below(2)}`)
+    return { kafka, stateDirectory, sessionTimeoutMs: 120_000, transactionTimeoutMs: 120_000, onEvent() {}, warn() {} }
+  }
+}
+
+function compare(actual: Outcome, { expected, job, mode }: { expected: Outcome; job: Job; mode: string }): void {
+  const { 'unread-row': reported = 0, ...dropped } = actual.dropped
+  assert.deepEqual(dropped, expected.dropped)
+  const present = new Set(actual.rows)
+  const missing = expected.rows.filter((row) => !present.has(row)).length
+  const text = `${missing} of ${expected.rows.length} rows are missing or wrong, and ${reported} are reported`
+  // A restart counts the misses that it can no longer check.
+  if (job.mayMiss) assert.ok(mode === 'backfill' ? reported === missing : reported >= missing, text)
+  else assert.equal(missing + reported, 0, text)
+  assert.equal(actual.rows.length + missing, expected.rows.length, 'There are additional rows')
+}
+
+for (let seed = FROM_SEED; seed < TO_SEED; seed++) {
+  test(`jobs over history equal DuckDB (seed ${seed})`, { concurrency: 6 }, async (t) => {
+    using directory = new TempDirectory('streams-history')
+    const args = SETTINGS.flatMap((setting) => ['--set', setting])
+    await using broker = await BrokerProcess.start({ dataDir: directory.of('data'), args })
+    const files = filesOf(seededRandom(`history ${seed}`))
+    const outcomes = await expectedOutcomes(files)
+    const trials = Object.entries(JOBS).flatMap(([name, job]) =>
+      (['live', 'backfill', 'interrupted'] as const).map((mode) =>
+        t.test(`${name}, ${mode}`, async () => {
+          await using kafka = new Kafka({ brokers: broker.bootstrap })
+          const id = `${name.replaceAll(' ', '-')}-${mode}`
+          const trial = new Trial(job, { id, kafka, files, directory, random: seededRandom(`${id} ${seed}`) })
+          await trial.createTopics()
+          await trial[mode]()
+          compare(await trial.outcome(), { expected: outcomes.get(job)!, job, mode })
+        }),
+      ),
+    )
+    await Promise.all(trials)
+  })
+}
