@@ -1,6 +1,8 @@
 /** The runbooks of docs/develop. tests/e2e/manual.test.ts runs the TypeScript blocks of these pages. */
+import { mkdirSync, symlinkSync } from 'node:fs'
 import { Child } from '../../support/child.ts'
 import type { ManualPage } from '../../support/manual-page.ts'
+import { REPOSITORY } from '../../support/processes.ts'
 import { createTopic, produce, startBroker } from './states.ts'
 
 export async function consumerGroups(page: ManualPage): Promise<void> {
@@ -23,6 +25,21 @@ export async function transactions(page: ManualPage): Promise<void> {
   const file = page.directory.write('billing.mts', [page.take('ts', 'transactionalId')])
   await using _program = new Child([process.execPath, file], { stderr: 'inherit' })
   await page.runUntilShown('consume invoices')
+}
+
+export async function csv(page: ManualPage): Promise<void> {
+  const settings = ['transaction.state.log.num.partitions=1', 'group.initial.rebalance.delay.ms=0']
+  await using broker = await startBroker(page, { settings })
+  page.substitute('127.0.0.1:9092', broker.bootstrap)
+  mkdirSync(page.directory.of('node_modules'))
+  symlinkSync(REPOSITORY, page.directory.of('node_modules/ottla'))
+  symlinkSync(process.execPath, page.directory.of('.bin/node'))
+  page.directory.write('sales.mts', [page.take('ts', 'StreamsApp')])
+  for (const part of ['orders.csv', 'from orders', 'node sales.mts']) await page.run(part)
+  await page.runUntilShown('from sales')
+  await using _live = new Child(page.commandLine(page.take('sh', '--live')), { stderr: 'inherit' })
+  await page.run('echo')
+  await page.runUntilShown('from sales')
 }
 
 export async function schemas(page: ManualPage): Promise<void> {

@@ -41,6 +41,7 @@ export const RUNBOOKS: Readonly<Record<string, Runbook>> = {
 
 /** The pages of docs/develop that show the output of commands. */
 export const DEVELOP_RUNBOOKS: Readonly<Record<string, Runbook>> = {
+  csv: [develop.csv],
   'consumer-groups': [develop.consumerGroups],
   transactions: [develop.transactions],
   schemas: [develop.schemas],
