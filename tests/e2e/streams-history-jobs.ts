@@ -132,6 +132,7 @@ const onAirport = { ...ids, on: ({ airport }: Flight) => airport }
 const HISTORY = { history: '30d' } as const
 const WITHOUT_PLANE = { skipped: 'select count(*) from flights where plane is null' }
 const SEATS = 'select id, seats from flights left join planes using (plane)'
+const INNER_SEATS = { query: `${SEATS} where seats is not null`, dropped: WITHOUT_PLANE, mayMiss: true } as const
 const AS_OF = 'select f.id, w.id from flights f asof left join weather w on f.airport = w.airport and f.ms >= w.ms'
 const SESSIONS = `(select *, sum(is_new) over (partition by airport order by ms, id) as run from
   (select *, ifnull(ms - lag(ms) over (partition by airport order by ms, id) > ${HOUR_MS}, true)::int as is_new from flights))`
@@ -169,9 +170,7 @@ function paired(method: 'join' | 'leftJoin' | 'outerJoin', kind: string): Job {
 export const JOBS: Readonly<Record<string, Job>> = {
   'table by key': {
     define: ({ flights, keyedPlanes }) => flights('flights-by-plane').join('seats', keyedPlanes(), seats),
-    query: `${SEATS} where seats is not null`,
-    dropped: WITHOUT_PLANE,
-    mayMiss: true,
+    ...INNER_SEATS,
   },
   'table by key loaded first': {
     define: ({ flights, keyedPlanes }) =>
@@ -183,11 +182,15 @@ export const JOBS: Readonly<Record<string, Job>> = {
     query: SEATS,
   },
   'keyless table by key': {
-    define: ({ flights, planes }) => flights('flights-by-plane').leftJoin('seats', planes(), seats),
-    query: SEATS,
+    define: ({ flights, planes }) => flights('flights-by-plane').join('seats', planes(), seats),
+    ...INNER_SEATS,
   },
   'keyless table with on': {
-    define: ({ flights, planes }) => flights().leftJoin('seats', planes(), onPlane),
+    define: ({ flights, planes }) => flights().join('seats', planes(), onPlane),
+    ...INNER_SEATS,
+  },
+  'keyless table loaded first': {
+    define: ({ flights, planes }) => flights().leftJoin('seats', planes(), { ...onPlane, loadTableFirst: true }),
     query: SEATS,
   },
   'global table': {

@@ -74,6 +74,8 @@ export interface Subtopology {
   readonly stores: readonly StoreDefinition[]
   /** The labels of the operators, for the console. */
   readonly operators: readonly string[]
+  /** Whether it reads only source topics, waits for no table, and sends event time through a repartition topic. */
+  readonly isPaced: boolean
   createTask(context: TaskContext): Task
 }
 
@@ -328,6 +330,8 @@ export interface Task {
   reportOpenResults(): void
   /** Whether asynchronous work is in flight, which will call `wake`. */
   readonly isBusy: boolean
+  /** Whether an input has unprocessed records, or may have some. */
+  readonly hasBacklog: boolean
   /** The lowest event time of the inputs, in ms since the Unix epoch, or −Infinity if an input has none yet. */
   readonly watermarkMs: number
 }

@@ -192,6 +192,10 @@ function subtopologyOf(nodes: readonly Node[], plan: TaskPlan): Subtopology {
     outputs: Array.from(new Set(operators.flatMap(({ writes }) => writes ?? []))),
     stores: operators.flatMap(({ store }) => store ?? []),
     operators: operators.map(({ label }) => label),
+    isPaced:
+      plan.waits.plans.length === 0 &&
+      inputsOf(nodes).every(({ isInternal }) => !isInternal) &&
+      operators.some(({ label, writes }) => label === 'repartition' && plan.facts.usesTime(writes!)),
     createTask: (context) => createTask(nodes, { context, ...plan }),
   }
 }

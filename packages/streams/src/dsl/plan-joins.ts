@@ -28,7 +28,7 @@ import {
   repartitioned,
 } from './plan-streams.ts'
 import { materialized, type TableFlow } from './plan-tables.ts'
-import { inputsBefore, sharesSource, triggersOf } from './plan-waits.ts'
+import { extractsTime, inputsBefore, sharesSource, triggersOf } from './plan-waits.ts'
 import { serveRows } from './queries.ts'
 
 export interface JoinPlan {
@@ -82,19 +82,22 @@ function missCounter(
 ): (item: Item) => void {
   const { name, versions, loadsFirst } = sides
   const lookup = new TableLookup(scope, table)
-  if (versions !== undefined) {
-    return ({ key, timestampMs }) => {
-      if (timestampMs < scope.versions.get(versions)!.expiredBeforeMs && lookup.latest(key)[1] > timestampMs)
-        scope.context.report({ type: 'past-history', source: name, count: 1 })
-    }
+  const { graph } = table
+  const topics = inputsBefore(sides.table).map(({ reads }) => reads)
+  if (versions === undefined) {
+    if (loadsFirst !== undefined || sharesSource(graph, sides)) return () => {}
+    const missed = new MissedRows(scope, { name, type: 'unread-row', table: lookup, topics })
+    return ({ key }) => missed.add(key)
   }
-  if (loadsFirst !== undefined || sharesSource(table.graph, sides)) return () => {}
-  const missed = new MissedRows(scope, {
-    name,
-    table: lookup,
-    topics: inputsBefore(sides.table).map(({ reads }) => reads),
-  })
-  return ({ key }) => missed.add(key)
+  // The versions of such a table begin when it was written, which can be long after the events.
+  const lacksTime = extractsTime(graph, sides.stream) && !extractsTime(graph, sides.table)
+  const missed = lacksTime ? new MissedRows(scope, { name, type: 'past-history', table: lookup, topics }) : null
+  return ({ key, timestampMs }) => {
+    const [, latestMs] = lookup.latest(key)
+    if (latestMs === -Infinity) missed?.add(key)
+    else if (latestMs > timestampMs && (lacksTime || timestampMs < scope.versions.get(versions)!.expiredBeforeMs))
+      scope.context.report({ type: 'past-history', source: name, count: 1 })
+  }
 }
 
 /** Adds a stream-stream join, whose second output emits the late records. */

@@ -1,11 +1,10 @@
 /**
- * Decides which inputs wait for the table of a join (task/table-waits.ts). Unless `loadTableFirst` says otherwise:
+ * Decides which inputs wait for the table of a join (task/table-waits.ts). A stream and a table are merged by event time, so a backlog
+ * waits for the next record of a repartitioned table. The table is read ahead instead if:
  *
- *     table                                            its stream waits
- *     versioned                                        always
- *     computed from the stream's own source            never, because the rows would include the stream's future
- *     with a repartition on either side of the join    at the start, because the sides cannot be merged by event time
- *     any other                                        never: the task merges the sides by event time
+ * - the join has `loadTableFirst`;
+ * - it is versioned, and no other operator depends on the order of its input;
+ * - at the start, it comes from a source topic and the stream from a repartition.
  *
  * Invariant: the waits and the flow of records form no cycle between inputs, and a waiting task still processes the inputs on which its
  * waits depend. So some task can always continue.
@@ -23,13 +22,20 @@ export function planWaits(graph: Graph, groups: readonly Node[][]): TaskWaits[] 
   const groupOf = (node: Node): Node[] => groups.find((group) => group.includes(node))!
   const waits: Wait[] = []
   const awaitedBy = (nodes: readonly Node[]): Node[] =>
-    waits.flatMap(({ stream, table }) => (nodes.includes(stream) ? table : []))
+    waits.flatMap(({ stream, table, needs }) => {
+      if (!nodes.includes(stream) || needs === 'nothing') return []
+      return needs === 'all' ? table : feedersOf(graph, table)
+    })
   for (const join of graph.tableJoins) {
     for (const wait of waitsOf(graph, { join, group: groupOf(join.node) })) {
       const needed = reachable([wait.table], (node) => [...feedersOf(graph, node), ...awaitedBy([node])])
-      if (!needed.includes(wait.stream)) waits.push(wait)
-      else if (join.loadsFirst === true)
-        graph.ignoredOptions.add(`"loadTableFirst" of "${join.name}" has no effect: the table depends on the stream`)
+      const isPossible = !needed.includes(wait.stream)
+      if (isPossible) waits.push(wait)
+      const option = join.loadsFirst === true ? 'loadTableFirst' : join.versions && 'history'
+      if (option === undefined || !wait.table.isInternal || (isPossible && wait.needs !== 'nothing')) continue
+      graph.ignoredOptions.add(
+        `The join "${join.name}" can miss rows despite "${option}", because its own task feeds the table's repartition. Call repartition() on its stream`,
+      )
     }
   }
   return groups.map((group) => {
@@ -44,40 +50,53 @@ export function planWaits(graph: Graph, groups: readonly Node[][]): TaskWaits[] 
 
 function waitsOf(graph: Graph, { join, group }: { join: TableJoin; group: readonly Node[] }): Wait[] {
   const { loadsFirst, versions } = join
-  if (!mayWait(join)) return []
-  const isInitial = loadsFirst === undefined && versions === undefined
+  if (loadsFirst === false) return []
   const streams = triggersOf(graph, join.stream)
   const tables = inputsBefore(join.table)
+  const inputs = group.filter(isInput)
+  const feeding = (node: Node): Node[] => upstreamOf(graph, node).filter((one) => isInput(one) && inputs.includes(one))
   return tables.flatMap((table) => {
-    const waitOf = (stream: InputNode): Wait => ({ stream, table, isInitial, ...(versions && { versions }) })
-    // A source topic that is loaded for a repartitioned stream is loaded for the other streams of the task too.
-    if (isInitial && !table.isInternal && inputsBefore(join.stream).some(({ isInternal }) => isInternal))
-      return group.filter(isInput).flatMap((input) => (tables.includes(input) ? [] : waitOf(input)))
-    if (isInitial && sharesSource(graph, join)) return []
-    return streams.filter((stream) => loadsFirst === true || !areMerged(graph, { stream, table })).map(waitOf)
+    const waits = (how: Pick<Wait, 'records' | 'needs'>, waiting = streams): Wait[] =>
+      waiting.map((stream) => ({ stream, table, versions, ...how }))
+    if (loadsFirst === true) return waits({ records: 'all', needs: 'all' })
+    if (versions !== undefined && !isOrderUsed(graph, feeding(join.table)))
+      return waits({ records: 'backlog', needs: 'all' })
+    if (!table.isInternal) {
+      const isLoaded = versions === undefined && inputsBefore(join.stream).some(({ isInternal }) => isInternal)
+      return isLoaded
+        ? waits(
+            { records: 'first', needs: 'all' },
+            inputs.filter((input) => !tables.includes(input)),
+          )
+        : []
+    }
+    // If the task itself feeds the repartition, those inputs would have to overtake a waiting stream.
+    return waits({ records: 'backlog', needs: feeding(table).length > 1 ? 'nothing' : 'next' })
   })
 }
 
-function mayWait({ loadsFirst, versions, node }: TableJoin): boolean {
-  return loadsFirst ?? (versions !== undefined || inputsBefore(node).some(({ isInternal }) => isInternal))
-}
-
-/** Whether another operator relies on the order by event time between a source stream and a source of the table. */
-function areMerged(graph: Graph, { stream, table }: Pick<Wait, 'stream' | 'table'>): boolean {
-  if (stream.isInternal) return false
-  const sources = sourcesOf(graph, table)
-  const waiting = graph.tableJoins.filter(mayWait)
+/** Whether an operator relies on the order by event time between a source topic among these inputs and an input that is not among them. */
+function isOrderUsed(graph: Graph, ahead: readonly Node[]): boolean {
+  const tableJoins = graph.tableJoins.filter(
+    ({ versions, loadsFirst }) => versions !== undefined || loadsFirst === true,
+  )
   return graph.nodes.some((node) => {
-    const inputs = triggersOf({ tableJoins: waiting }, node)
-    return inputs.includes(stream) && sources.some((source) => inputs.includes(source))
+    const inputs = triggersOf({ tableJoins }, node)
+    return inputs.some((one) => ahead.includes(one) && !one.isInternal) && inputs.some((one) => !ahead.includes(one))
   })
 }
 
+/** Whether the table is computed from the stream's own records, so that its later rows are no missed rows. */
 export function sharesSource(graph: Graph, { stream, table }: Pick<TableJoin, 'stream' | 'table'>): boolean {
-  const sources = sourcesOf(graph, table)
+  const sources = upstreamOf(graph, table).filter(isInput)
   const streamOf = (node: Node) => graph.tableJoins.find((join) => join.node === node)?.stream
   const upstream = reachable([stream], (node) => [streamOf(node) ?? feedersOf(graph, node)].flat())
   return sources.some((source) => upstream.includes(source))
+}
+
+/** Whether a `time` function gives event times to a node. */
+export function extractsTime(graph: Graph, node: Node): boolean {
+  return upstreamOf(graph, node).some((one) => isInput(one) && one.extractsTime === true)
 }
 
 /** The inputs of a node's sub-topology that lead to it. */
@@ -92,10 +111,9 @@ export function triggersOf({ tableJoins }: Pick<Graph, 'tableJoins'>, last: Node
   return reachable([last], before).filter(isInput)
 }
 
-/** The source topics that lead to a node, through any repartitions. */
-function sourcesOf(graph: Graph, last: Node): InputNode[] {
-  const inputs = reachable([last], (node) => feedersOf(graph, node)).filter(isInput)
-  return inputs.filter(({ isInternal }) => !isInternal)
+/** A node, and all that lead to it, through any repartitions. */
+function upstreamOf(graph: Graph, last: Node): Node[] {
+  return reachable([last], (node) => feedersOf(graph, node))
 }
 
 /** The parents of an operator, or the writer of a repartition topic. */

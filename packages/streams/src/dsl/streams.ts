@@ -102,9 +102,9 @@ export interface JoinOptions<K, Left, Right, Result> {
 /** The options of a join of a stream with a table. */
 export interface TableJoinOptions<K, Left, Right, Result> extends JoinOptions<K, Left, Right, Result> {
   /**
-   * With true, a record waits until the table has read its backlog, so it also finds rows with a later event time. With false, it never
-   * waits for such rows. Default: true for a table with `history`, and at the start if either side is repartitioned. Otherwise both are
-   * read in the order of event time, and a record whose row was still unread is counted as `unread-row`.
+   * With true, each record waits until the table has read all that was written before, so it also finds rows with a later event time. By
+   * default, both are read in the order of event time, and a record whose row was still unread is counted as `unread-row`. False turns off
+   * that count, and all waits for the table. A table with `history` always gives the row of the record's time.
    */
   readonly loadTableFirst?: boolean
 }

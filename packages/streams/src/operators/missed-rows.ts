@@ -5,6 +5,7 @@
  * The keys are only in memory. The number of their misses is committed with the offsets, so that a restart can count them.
  */
 import { keyId, keyOf, PAGE_ENTRIES } from '../encoding/keys.ts'
+import type { MissType } from '../topology.ts'
 import type { Scope } from './operator.ts'
 import type { TableLookup } from './tables.ts'
 
@@ -13,6 +14,7 @@ const MISSED_KEYS_MAX = 100_000
 
 interface MissOptions {
   readonly name: string
+  readonly type: MissType
   readonly table: TableLookup
   /** The inputs from which the table is computed. */
   readonly topics: readonly string[]
@@ -57,6 +59,6 @@ export class MissedRows {
   }
 
   #report(count: number): void {
-    this.#scope.context.report({ type: 'unread-row', source: this.#options.name, count })
+    this.#scope.context.report({ type: this.#options.type, source: this.#options.name, count })
   }
 }

@@ -114,8 +114,8 @@ export class Scope {
   readonly joinedTimes = new Map<string, InputTime[]>()
   /** The versioned tables, by store. */
   readonly versions = new Map<string, Versions>()
-  /** The task's inputs, by topic. */
-  readonly inputs = new Map<string, { readonly hasBacklog: boolean }>()
+  /** Whether one of these inputs has unprocessed records, or may have some. The task sets it. */
+  hasBacklog: (topics: readonly string[]) => boolean = () => true
   /** The wall-clock time of the last call of `process`. */
   nowMs = 0
   /**
@@ -174,11 +174,6 @@ export class Scope {
 
   store(name: string): Store {
     return this.guardedStores.get(name) ?? this.context.stores.get(name)!
-  }
-
-  /** Whether one of these inputs has unprocessed records, or may have some. */
-  hasBacklog(topics: readonly string[]): boolean {
-    return topics.some((topic) => this.inputs.get(topic)!.hasBacklog)
   }
 
   /** Throws if the commit would fail because of this record. */

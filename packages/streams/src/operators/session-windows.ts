@@ -15,7 +15,17 @@
  * Live input leaves a key few open sessions, which share one entry, so a record needs no range read. In a backlog they can be any number.
  * When the entry is full, all but the last are spilled to entries of their own. A record that touches a spilled session moves it back.
  */
-import { END, keyOf, prefixRange, RecentKeys, scan, TIME_LENGTH, timeAt, timeKey } from '../encoding/keys.ts'
+import {
+  END,
+  keyOf,
+  prefixRange,
+  RECENT_KEYS_MAX,
+  RecentKeys,
+  scan,
+  TIME_LENGTH,
+  timeAt,
+  timeKey,
+} from '../encoding/keys.ts'
 import { estimatedLength, SHARED_LENGTH_MAX } from '../encoding/values.ts'
 import type { ReadonlyStore, StoreKey } from '../topology.ts'
 import type { Item } from './item.ts'
@@ -39,9 +49,12 @@ export class SessionWindows extends WindowOperator {
   readonly #recent = new RecentKeys((id) => ({ id, key: OPEN + id }))
   /** The ids of the changed entries with several sessions. Their size is checked once for each commit, because that reads all of it. */
   readonly #unmeasured = new Set<string>()
+  /** By key id, the times between which the last range read has left no spilled session. It saves a read for most records. */
+  readonly #gaps = new Map<string, { readonly fromMs: number; toMs: number }>()
 
   constructor(scope: Scope, options: WindowOptions) {
     super(scope, options)
+    this.store.onUndo?.(() => this.#gaps.clear())
     scope.stage.flushes.push(() => {
       for (const id of this.#unmeasured) {
         const open = this.store.get(OPEN + id) as OpenSessions | undefined
@@ -95,6 +108,7 @@ export class SessionWindows extends WindowOperator {
   #spill(id: string, [scheduledMs, sessions, earlierToMs = 0]: OpenSessions): void {
     const others = sessions.toSorted((left, right) => left[1] - right[1])
     const last = others.pop()!
+    this.#gaps.delete(id)
     for (const session of others) {
       const [start, end] = session
       this.store.put(spilledKey(id, { start, end }), session)
@@ -104,11 +118,19 @@ export class SessionWindows extends WindowOperator {
   }
 
   #takeSpilled(id: string, { endMsMin, startMsMax }: { endMsMin: number; startMsMax: number }): Session[] {
+    const known = this.#gaps.get(id)
+    if (known !== undefined && endMsMin >= known.fromMs && startMsMax < known.toMs) return []
+    const gap = { fromMs: endMsMin, toMs: Infinity }
+    if (this.#gaps.size >= RECENT_KEYS_MAX) this.#gaps.clear()
+    this.#gaps.set(id, gap)
     const { from, to } = prefixRange(SPILLED + id + END)
     const taken: Session[] = []
     for (const [key, session] of scan(this.store, { from: from + timeKey(endMsMin), to }, 1)) {
       const [start, end] = session as Session
-      if (start > startMsMax) break
+      if (start > startMsMax) {
+        gap.toMs = start
+        break
+      }
       this.store.delete(key)
       this.#closing.remove(end, id + END + timeKey(start))
       taken.push(session as Session)

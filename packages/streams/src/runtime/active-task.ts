@@ -126,6 +126,12 @@ export class ActiveTask {
     })
   }
 
+  /** The event time by which a bounded run paces the task. Null if it has no backlog, or waits for asynchronous calls. */
+  get paceMs(): number | null {
+    const task = this.#task!
+    return this.spec.subtopology.isPaced && task.hasBacklog && !task.isBusy ? task.watermarkMs : null
+  }
+
   /** The input offsets of the last commit. */
   get offsets(): NewOffset[] {
     const { partition } = this.spec

@@ -13,6 +13,8 @@ import { listTopicOffsets, type Offsets, type Partitions, partitionsOf } from '.
 
 /** The delays between the requests for the group's offsets. */
 const POLL_BACKOFF = { firstMs: 10, maxMs: 100 }
+/** A wait is reported after this many of them, which take about 30 s. */
+const REPORTED_POLLS = 300
 
 interface BacklogHost {
   readonly layout: Layout
@@ -34,8 +36,8 @@ export class BacklogEnds {
   readonly #closing = new AbortController()
   /** The topics that have a search in progress, with the requests that came too late for it. They share the next one. */
   readonly #requests = new Map<string, Request[]>()
-  /** The last result for each topic, which holds while the topics before it have the same ends. */
-  readonly #known = new Map<string, { readonly before: Offsets; readonly ends: Offsets }>()
+  /** The last result for each topic, which holds while its source topics have the same ends. */
+  readonly #known = new Map<string, { readonly sourceEnds: Offsets; readonly ends: Offsets }>()
 
   constructor(context: InstanceContext, host: BacklogHost) {
     this.#context = context
@@ -70,25 +72,34 @@ export class BacklogEnds {
   }
 
   /** The result has at least the given partitions. */
-  async #endsOf(topic: string, partitions?: readonly number[]): Promise<Offsets> {
-    const topics = this.#context.topology.repartitionInputs.get(topic)
-    const all = partitionsOf(this.#host.layout, [topic])
-    if (topics === undefined) {
-      const wanted = all.filter(({ partition }) => partitions?.includes(partition) ?? true)
-      return this.#host.sourceEnds ?? (await this.#list(wanted, 'stable-end'))
-    }
-    const before = new Map((await Promise.all(topics.map((one) => this.#endsOf(one)))).flatMap((ends) => [...ends]))
+  async #endsOf(topic: string, partitions: readonly number[]): Promise<Offsets> {
+    const isSource = this.#context.topology.sourceTopics.includes(topic)
+    const sources = isSource
+      ? partitions.map((partition) => ({ topic, partition }))
+      : partitionsOf(this.#host.layout, [...new Set(this.#sourcesOf(topic))])
+    const sourceEnds = this.#host.sourceEnds ?? (await this.#list(sources, 'stable-end'))
     const known = this.#known.get(topic)
-    if (known !== undefined && before.entries().every(([key, end]) => known.before.get(key) === end)) return known.ends
-    await this.#untilCommitted(topics, before)
-    const ends = await this.#list(all, 'end')
-    this.#known.set(topic, { before, ends })
+    if (known !== undefined && sourceEnds.entries().every(([key, end]) => known.sourceEnds.get(key) === end))
+      return known.ends
+    const ends = await this.#endsAfter(topic, sourceEnds)
+    this.#known.set(topic, { sourceEnds, ends })
     return ends
   }
 
-  async #untilCommitted(topics: readonly string[], ends: Offsets): Promise<void> {
+  #sourcesOf(topic: string): string[] {
+    return this.#context.topology.repartitionInputs.get(topic)?.flatMap((input) => this.#sourcesOf(input)) ?? [topic]
+  }
+
+  async #endsAfter(topic: string, sourceEnds: Offsets): Promise<Offsets> {
+    const inputs = this.#context.topology.repartitionInputs.get(topic)
+    if (inputs === undefined) return sourceEnds
+    for (const input of inputs) await this.#untilCommitted(input, await this.#endsAfter(input, sourceEnds))
+    return await this.#list(partitionsOf(this.#host.layout, [topic]), 'end')
+  }
+
+  async #untilCommitted(topic: string, ends: Offsets): Promise<void> {
     const { signal } = this.#closing
-    const partitions = partitionsOf(this.#host.layout, topics)
+    const partitions = partitionsOf(this.#host.layout, [topic])
     const fetch = () => fetchOnce(this.#coordinator, { partitions, identity: null, signal })
     // A partition without records may never get a committed offset.
     const offsets = new Map(await this.#list(partitions, 'beginning'))
@@ -96,6 +107,10 @@ export class BacklogEnds {
       for (const committed of await this.#context.retry('fetch the offsets of a table', fetch, { signal }))
         offsets.set(partitionKey(committed), committed.offset)
       if (offsets.entries().every(([key, offset]) => offset >= (ends.get(key) ?? 0))) return
+      if (polls === REPORTED_POLLS) {
+        const message = `A join has waited for 30 s until its table has read the backlog of "${topic}". To join without it, set loadTableFirst: false`
+        this.#context.warn('OTTLA_WAITING_FOR_TABLE', message)
+      }
       await pause(exponentialBackoffMs(polls, POLL_BACKOFF), { timers: this.#context.client.ports.timers, signal })
       signal.throwIfAborted()
     }

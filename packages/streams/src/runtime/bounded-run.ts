@@ -1,5 +1,6 @@
-/** Decides where a run with `until` stops reading its sources, and when it is complete. */
+/** Decides where a run with `until` stops reading its sources, which tasks go first, and when it is complete. */
 import { partitionKey } from '@ottla/client/consumer'
+import type { ActiveTask } from './active-task.ts'
 import type { AssignedTasks } from './assigned-tasks.ts'
 import type { Commit } from './committer.ts'
 import type { InstanceContext } from './context.ts'
@@ -48,6 +49,21 @@ export class BoundedRun {
    */
   hasReadSources({ running }: AssignedTasks): boolean {
     return running.length > 0 && running.every((task) => task.hasReadSources)
+  }
+
+  /**
+   * The tasks that skip a round, because another of their sub-topology is further behind in event time. Otherwise a calm partition would
+   * run months ahead, and all of its windows would stay open. A continuous run does not do this, because it would delay live records.
+   */
+  tasksAhead(running: readonly ActiveTask[]): Set<ActiveTask> {
+    const paced = running.filter(({ paceMs }) => paceMs !== null)
+    const ahead = Map.groupBy(paced, ({ spec }) => spec.subtopology)
+      .values()
+      .flatMap((tasks) => {
+        const earliestMs = Math.min(...tasks.map(({ paceMs }) => paceMs!))
+        return tasks.filter(({ paceMs }) => paceMs! > earliestMs)
+      })
+    return new Set(ahead)
   }
 
   /** Called before each commit, because even a failed commit may have written records. */

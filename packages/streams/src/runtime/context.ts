@@ -1,7 +1,7 @@
 /** The context shared by the components of an instance: the client, the settings, events and counters, and the retry policy. */
 import { type Client, isRetriable, retryRequest } from '@ottla/client'
 import type { TaskReport, Topology } from '../topology.ts'
-import { type Dropped, describeDropped } from './dropped-records.ts'
+import { type Dropped, describeDropped, isMiss } from './dropped-records.ts'
 import { asError } from './errors.ts'
 import type { Settings, StreamsEvent, WarningCode } from './options.ts'
 
@@ -81,8 +81,8 @@ export class InstanceContext {
     }
     this.dropped.set(`${type} ${source}`, records)
     const message = `${describeDropped({ ...records, count: 1 })}. Further occurrences are only counted in the metric "dropped"`
-    // Applications may handle each type of event exhaustively, so these two are process warnings.
-    if (type === 'unread-row' || type === 'past-history') this.warn('OTTLA_MISSED_ROW', message)
+    // Applications may handle each type of event exhaustively, so misses are process warnings.
+    if (isMiss(type)) this.warn('OTTLA_MISSED_ROW', message)
     else this.emit({ type, source, level: 'warn', message })
   }
 

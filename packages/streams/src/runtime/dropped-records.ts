@@ -13,6 +13,10 @@ export interface Dropped {
   readonly advice?: string | undefined
 }
 
+export function isMiss(type: string): type is MissType {
+  return type === 'unread-row' || type === 'past-history'
+}
+
 const UNITS = [
   ['d', 86_400_000],
   ['h', 3_600_000],
@@ -38,7 +42,7 @@ export function describeDropped({ type, source, count, behindMsMax, advice }: Dr
         'To join such rows, set loadTableFirst: true on the join. If they did not exist at that time, set it to false'
       )
     case 'past-history':
-      return `${records} found no row at "${source}", and ${were} older than the history of the table. Raise its option history`
+      return `${records} found no row at "${source}", and ${were} older than the history of the table. Raise its option history, or give it a time function if its rows were written after they became valid`
     case 'skipped':
       return (
         `${records} ${were} skipped at "${source}" for lack of a key or a value. ` +

@@ -20,7 +20,7 @@ test('a quiet table does not delay a live stream, and a change on another instan
     const joined: { text: string; delayMs: number }[] = []
     app
       .stream(WORDS)
-      .leftJoin('rated', rates, { combine: pair })
+      .leftJoin('rated', rates, { combine: pair, loadTableFirst: true })
       .forEach((text, { timestampMs }) => void joined.push({ text, delayMs: time.wallMs() - timestampMs }))
     await using other = await openClientOn(fixture.broker, 'other')
     await using first = await app.start(fixture.options())
@@ -41,6 +41,36 @@ test('a quiet table does not delay a live stream, and a change on another instan
         for (const { delayMs } of joined.splice(0)) assert.ok(delayMs < (isQuiet ? 20 : 500), `${delayMs} ms`)
       }
     }
+  }))
+
+test('a slow source of a history delays only the records that are not live, and a long wait is reported', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const { time } = fixture.broker
+    await createTopics(fixture.client, [{ name: RATES.name, partitions: 1 }])
+    const app = new StreamsApp({ id: 'app' })
+    const rates = app
+      .stream(RATES, { time: () => 0 })
+      .forEach(async () => void (await time.sleep(35_000)))
+      .keyBy(() => 'a')
+      .toTable('rates', { history: '1h' })
+    const joined: string[] = []
+    app
+      .stream(WORDS)
+      .leftJoin('rated', rates, { combine: pair })
+      .forEach((text) => void joined.push(text))
+    await using _running = await app.start({ ...fixture.options(), commitIntervalMs: 1000 })
+    await fixture.send(['a'])
+    await fixture.until(() => joined.length === 1)
+    await using producer = new Producer(fixture.client)
+    await producer.send(RATES.name, { value: 'rate' })
+    await producer.send(WORDS.name, { key: 'a', value: 'live' })
+    await producer.send(WORDS.name, { key: 'a', value: 'old', timestampMs: 1 })
+    await fixture.until(() => joined.length === 3)
+    assert.deepEqual(joined, ['a+null', 'live+null', 'old+rate'])
+    assert.deepEqual(
+      fixture.warnings.map(({ code }) => code),
+      ['OTTLA_WAITING_FOR_TABLE'],
+    )
   }))
 
 test('a batch job ends with the totals of what it has dropped, and its remedies keep all records', () =>
@@ -68,6 +98,23 @@ test('a batch job ends with the totals of what it has dropped, and its remedies 
     assert.match(warnings[1]!.message, /3 records were late at "hours", up to 9h behind.* raise grace/)
     assert.match(warnings[1]!.message, /4 records found no row at "rated".* loadTableFirst: true/)
     assert.deepEqual(await run('second', { grace: '9h', loadTableFirst: true }), [])
+  }))
+
+test('a batch job keeps a calm partition from running ahead of a busy one', () =>
+  RuntimeFixture.run(async (fixture) => {
+    await using producer = new Producer(fixture.client)
+    const records = Array.from({ length: 8000 }, (_, n) => ({ partition: Number(n % 4 === 0), value: `${n}` }))
+    await producer.sendBatch(WORDS.name, records)
+    const app = new StreamsApp({ id: 'app' })
+    const order: string[] = []
+    const words = app.stream(WORDS, { time: Number }).forEach((n) => void order.push(n))
+    words
+      .groupBy(() => 'all')
+      .window(tumbling('1h', { grace: 0 }))
+      .count('hours')
+    await app.run({ ...fixture.options(), until: 'end' })
+    assert.equal(order.length, records.length)
+    assert.ok(order.indexOf('5001') < order.indexOf('7996'))
   }))
 
 const VALID_RECORDS: Record<string, [define: (app: StreamsApp) => unknown, remedy: RegExp]> = {

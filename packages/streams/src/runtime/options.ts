@@ -85,7 +85,7 @@ export interface RunningStreams extends AsyncDisposable {
    * Returns the current metrics in Prometheus's text format, for an HTTP endpoint of the application.
    *
    * The names begin with `ottla_streams_`: `dropped_records_total`, `lag_records`, `watermark_timestamp_seconds`, `tasks`, `cache_bytes`,
-   * and the counters of `metrics`. Each has the label `application`.
+   * `missed_rows_total`, and the counters of `metrics`. Each has the label `application`.
    */
   prometheus(): string
   /** Finishes the handlers in flight, commits, and leaves the group. After 20 seconds it rolls back instead. Idempotent. Never rejects. */
@@ -131,6 +131,7 @@ export type WarningCode =
   | 'OTTLA_NO_LATER_RECORDS'
   | 'OTTLA_MISSED_ROW'
   | 'OTTLA_DROPPED_RECORDS'
+  | 'OTTLA_WAITING_FOR_TABLE'
 
 /** The counters since the start of the instance, and its current tasks. */
 export interface StreamsMetrics {

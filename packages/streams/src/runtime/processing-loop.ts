@@ -197,9 +197,11 @@ export class ProcessingLoop {
     const endMs = beganMs + (this.commitInFlight === null ? SLICE_MS_MAX : COMMITTING_SLICE_MS_MAX)
     for (let round = 0; round < SLICE_ROUNDS_MAX && this.#nowMs < endMs; round++) {
       const options = { nowMs: client.ports.clock.wallMs(), recordsMax: ROUND_RECORDS_MAX, admitsRecord }
+      const ahead = this.#host.boundedRun?.tasksAhead(running)
       let count = 0
       for (let index = 0; index < running.length; index++) {
         const task = running[(this.#firstTask + index) % running.length]!
+        if (ahead?.has(task) === true) continue
         count += task.process(options)
         if (admitsRecord()) continue
         this.#firstTask = (this.#firstTask + index + 1) % running.length

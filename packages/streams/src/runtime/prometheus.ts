@@ -1,5 +1,6 @@
 /** Writes the metrics of an instance in Prometheus's text format. */
 import { family, type Labels, type Sample } from '@ottla/base/metrics'
+import { isMiss } from './dropped-records.ts'
 import type { StreamsMetrics, TaskMetrics } from './options.ts'
 
 const COUNTERS = [
@@ -25,6 +26,7 @@ export function prometheusText(application: string, metrics: StreamsMetrics): st
       samples.map(([labels, value]) => [{ application, ...labels }, value]),
     )
   }
+  const samplesOf = (rows: typeof dropped): Sample[] => rows.map(({ type, source, count }) => [{ type, source }, count])
   const lags = tasks.flatMap(({ status, partitions }) =>
     partitions.flatMap(({ topic, partition, offset, endOffset }): [Labels, number][] =>
       endOffset < 0 ? [] : [[{ topic, partition: String(partition), status }, Math.max(0, endOffset - offset)]],
@@ -34,8 +36,13 @@ export function prometheusText(application: string, metrics: StreamsMetrics): st
     ...COUNTERS.map(([name, field, help]) => write(name, help, [[{}, metrics[field]]])),
     write(
       'dropped_records_total',
-      'Records that were late, undecodable, skipped, failed, far in the future or past retention, or that missed their row in a join.',
-      dropped.map(({ type, source, count }) => [{ type, source }, count]),
+      'Records that were late, undecodable, skipped, failed, far in the future or past retention.',
+      samplesOf(dropped.filter(({ type }) => !isMiss(type))),
+    ),
+    write(
+      'missed_rows_total',
+      'Records that found no row in a join, although one may exist.',
+      samplesOf(dropped.filter(({ type }) => isMiss(type))),
     ),
     write('cache_bytes', 'The estimated memory of decoded state.', [[{}, cacheBytes]]),
     write(

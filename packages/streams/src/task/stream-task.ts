@@ -45,7 +45,9 @@ export class StreamTask implements Task {
     this.#inputs = inputs.toSorted((left, right) => Number(right.feedsTable) - Number(left.feedsTable))
     this.#waits = waits.plans.map((plan) => new TableWait(scope, { plan, table: this.#input(plan.table) }))
     this.#overtaking = this.#inputs.filter((input) => waits.overtaking.has(input.topic))
-    for (const input of inputs) scope.inputs.set(input.topic, input)
+    scope.hasBacklog = (topics) =>
+      topics.some((topic) => this.#input(topic).hasBacklog) ||
+      this.#waits.some(({ table, isPending }) => isPending && topics.includes(table.topic))
   }
 
   add(topic: string, records: readonly ConsumerRecord[], progress: InputProgress): void {
@@ -126,7 +128,8 @@ export class StreamTask implements Task {
 
   get #hasFinished(): boolean {
     const { deferred, busy } = this.#scope
-    return this.#hasEnded && !this.#hasWorked && deferred.size === 0 && busy.size === 0
+    const isIdle = !this.#hasWorked && deferred.size === 0 && busy.size === 0
+    return this.#hasEnded && isIdle && !this.#waits.some(({ isPending }) => isPending)
   }
 
   #beginCheckpoint(): void {
@@ -159,6 +162,10 @@ export class StreamTask implements Task {
 
   get isBusy(): boolean {
     return this.#scope.busy.size > 0 || this.#inputs.some(({ isDecoding }) => isDecoding)
+  }
+
+  get hasBacklog(): boolean {
+    return this.#inputs.some(({ hasBacklog }) => hasBacklog)
   }
 
   get watermarkMs(): number {

@@ -32,6 +32,12 @@ const CASES: Record<string, Case> = {
     output: AS_OF,
     missedCount: 1,
   },
+  'a history without the stream’s time function counts the records before its rows': {
+    define: (app) => app.stream(LEFT, { time: () => 1 }).leftJoin('j', app.table('t', RIGHT, HISTORY), byKey),
+    input: { l: 'a900 b900 c900 d900', r: 'a500 b600 d700' },
+    output: 'a900+null b900+null c900+null d900+null',
+    missedCount: 3,
+  },
   'loadTableFirst: false counts nothing': {
     define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), { ...byKey, loadTableFirst: false }),
     input: REPLAY,
@@ -42,18 +48,39 @@ const CASES: Record<string, Case> = {
     input: REPLAY,
     output: LATEST,
   },
-  'a stream waits for a table behind two repartitions': {
+  'a replay keeps the order of event time with a table behind two repartitions': {
     define: (app) => app.stream(LEFT).leftJoin('j', moved(app.stream(RIGHT).repartition('first')).toTable('t'), byKey),
-    input: REPLAY,
-    output: LATEST,
+    input: { l: 'a10 a30 a500', r: 'a20 a25 a300 a900' },
+    output: 'a10+null a30+a25 a500+a300',
+    missedCount: 1,
   },
   'a stream waits for a table that its own task helps to compute': {
     define(app) {
       const both = app.table('t', RIGHT).join('both', app.table('u', textTopic('x')), { on: () => 'd', combine: pair })
-      return app.stream(LEFT).leftJoin('j', both, withOn)
+      return app.stream(LEFT).leftJoin('j', both, { ...withOn, loadTableFirst: true })
     },
     input: { l: 'a1 d2', r: 'a5 d6', x: 'd9' },
     output: 'a1+a5+d9 d2+d6+d9',
+  },
+  'the rows that a stream has missed in such a table are counted': {
+    define(app) {
+      const both = app.table('t', RIGHT).join('both', app.table('u', textTopic('x')), { on: () => 'd', combine: pair })
+      return app.stream(LEFT).leftJoin('j', both, byKey)
+    },
+    input: { l: 'a1 b1 d2', r: 'a5 d6', x: 'd9' },
+    output: 'a1+null b1+null d2+null',
+    missedCount: 2,
+  },
+  'a history is not read ahead of another stream that joins the same topic': {
+    define(app) {
+      const rows = app.stream(RIGHT)
+      return [
+        app.stream(LEFT).join('j', rows.toTable('u', HISTORY), byKey),
+        app.stream(textTopic('x')).join('k', rows.toTable('t'), byKey),
+      ]
+    },
+    input: { l: 'a10', r: 'a5 a20 a40', x: 'a30' },
+    output: 'a10+a5 a30+a20',
   },
   'a stream does not wait for a table that is computed from it': {
     define(app) {
@@ -154,6 +181,16 @@ for (const [rule, { output, missedCount = 0, ...one }] of Object.entries(CASES))
     }
   })
 }
+
+test('a join with a history warns if it cannot wait, and its remedy ends the warning', () => {
+  for (const isRepartitioned of [false, true]) {
+    const app = new StreamsApp({ id: 'app' })
+    const all = app.stream(LEFT)
+    const stream = isRepartitioned ? all.repartition('moved') : all
+    stream.join('j', moved(all).toTable('t', HISTORY), byKey)
+    assert.match(app.compile().ignoredOptions.join(), isRepartitioned ? /^$/ : /"j" can miss rows despite "history"/)
+  }
+})
 
 test('a record whose version has expired is counted, also after a restart', async () => {
   const cluster = clusterOf({

@@ -142,8 +142,9 @@ function prepareStatements(file: StateFile, id: number) {
     anyLarge: file.prepare(`SELECT 1 FROM ${large} LIMIT 1`),
     getSmall: file.prepare(`SELECT CAST(value AS BLOB) AS value FROM ${small} WHERE key = ?`),
     getLarge: file.prepare(`SELECT CAST(value AS BLOB) AS value FROM ${large} WHERE key = ?`),
-    forward: file.prepare(`${range} ORDER BY key LIMIT :limit`),
-    reverse: file.prepare(`${range} ORDER BY key DESC LIMIT :limit`),
+    // If the limit is a bare parameter, SQLite compiles the statement again for each call.
+    forward: file.prepare(`${range} ORDER BY key LIMIT :limit + 0`),
+    reverse: file.prepare(`${range} ORDER BY key DESC LIMIT :limit + 0`),
     putSmall: file.prepare(`INSERT OR REPLACE INTO ${small} VALUES (?, coalesce(?, x''))`),
     putLarge: file.prepare(
       `INSERT INTO ${large} VALUES (?, coalesce(?, x'')) ON CONFLICT (key) DO UPDATE SET value = excluded.value`,
