@@ -179,6 +179,8 @@ export interface TaskContext {
   readonly skipsBackoff?: boolean
   /** Set if the clock has no relation to event time, so that no event time counts as far in the future. */
   readonly hasArbitraryClock?: boolean
+  /** Whether the run ends with its input. */
+  readonly isBounded: boolean
   /** In a bounded run that leaves its windows open, the wall-clock time by which all of its input had been written. Otherwise null. */
   readonly stopsAtMs: number | null
   /** The wall-clock time up to which `partitionCounts` is known to hold for `Topology.growingTopics`. */
@@ -198,8 +200,6 @@ export interface TaskContext {
 export interface BacklogEnd {
   /** Infinity until it is known. The task is then woken. */
   readonly offset: number
-  /** Set in a run that closes all windows. Their results follow the offset, up to the end markers. */
-  readonly hasEndMarkers?: boolean
 }
 
 /** The offset and metadata to commit for an input partition. */
@@ -218,13 +218,14 @@ export type TaskEvent =
   | { readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed' | 'stalled'; readonly source: string }
   | { readonly type: 'mispartitioned'; readonly source: string; readonly message: string }
 
-/** Why a join with a table has found no row, if one may exist. */
-export type MissType = 'unread-row' | 'past-history'
+/** Why a join with a table may have missed a row: it was in the backlog, it had expired, or it arrived after the record. */
+export type MissType = 'unread-row' | 'past-history' | 'late-row'
 
-/** `no-later-records` is reported repeatedly while an operator waits for any record. */
+/** `no-later-records` is reported repeatedly while an operator waits for any record, and `awaits-table` once for a long wait. */
 export type TaskReport =
   | TaskEvent
   | { readonly type: 'no-later-records'; readonly source: string }
+  | { readonly type: 'awaits-table'; readonly source: string }
   | { readonly type: MissType; readonly source: string; readonly count: number }
 
 /** How far an input partition has been fetched. */

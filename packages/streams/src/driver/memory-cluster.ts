@@ -201,6 +201,7 @@ export class MemoryCluster implements StateAccess {
       timers: systemTimers,
       skipsBackoff: true,
       hasArbitraryClock: this.hasArbitraryClock,
+      isBounded: this.isBounded,
       stopsAtMs: this.stopsAtMs,
       partitionsConfirmedMs: () => Infinity,
       backlogEndOf: (topic) => this.#backlogEnd(topic, partition),
@@ -211,7 +212,8 @@ export class MemoryCluster implements StateAccess {
       report: (event) => {
         // A test advances the clock in jumps, so a stall is no sign of a problem.
         if ('count' in event) this.missedCount += event.count
-        else if (event.type !== 'stalled' && event.type !== 'no-later-records') this.events.push(event)
+        else if (event.type !== 'stalled' && event.type !== 'no-later-records' && event.type !== 'awaits-table')
+          this.events.push(event)
       },
     })
     const inputs = subtopology.inputs.filter((topic) => partition < this.#counts.get(topic)!)
@@ -229,7 +231,6 @@ export class MemoryCluster implements StateAccess {
       get offset() {
         return endsOf()?.[partition] ?? Infinity
       },
-      hasEndMarkers: this.isBounded && this.stopsAtMs === null,
     }
   }
 
@@ -240,9 +241,10 @@ export class MemoryCluster implements StateAccess {
       const readers = this.tasks.filter(({ subtopology }) => subtopology.inputs.includes(input))
       return () => endsOf()?.every((end, at) => (readers[at]!.positions.get(input)?.offset ?? 0) >= end)
     })
-    let ends: number[] | null = null
+    const lengths = (): number[] => this.#log(topic).partitions.map(({ length }) => length)
+    let ends = inputs.length === 0 ? lengths() : null
     return () => {
-      if (inputs.every((isCommitted) => isCommitted())) ends ??= this.#log(topic).partitions.map(({ length }) => length)
+      if (inputs.every((isCommitted) => isCommitted())) ends ??= lengths()
       return ends
     }
   }

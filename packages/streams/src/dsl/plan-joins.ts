@@ -1,8 +1,6 @@
 /** Adds the nodes of joins to the graph, with a repartition topic for each side that is not co-partitioned with the other side. */
 import { type Duration, durationMs } from '../duration.ts'
-import type { Item } from '../operators/item.ts'
-import { MissedRows } from '../operators/missed-rows.ts'
-import { mergeInputs, NOWHERE, type Scope } from '../operators/operator.ts'
+import { mergeInputs, NOWHERE } from '../operators/operator.ts'
 import { synchronous } from '../operators/stateless.ts'
 import { type JoinWindow, StreamJoin } from '../operators/stream-join.ts'
 import {
@@ -16,8 +14,9 @@ import {
   tableJoin,
 } from '../operators/table-joins.ts'
 import { TableLookup, type View } from '../operators/tables.ts'
-import type { Flow, TableJoin } from './graph.ts'
+import type { Flow } from './graph.ts'
 import { checkedFunction, checkOptions } from './options.ts'
+import { missCounter } from './plan-misses.ts'
 import {
   append,
   hasPassedRepartition,
@@ -28,7 +27,7 @@ import {
   repartitioned,
 } from './plan-streams.ts'
 import { materialized, type TableFlow } from './plan-tables.ts'
-import { extractsTime, inputsBefore, sharesSource, triggersOf } from './plan-waits.ts'
+import { triggersOf } from './plan-waits.ts'
 import { serveRows } from './queries.ts'
 
 export interface JoinPlan {
@@ -65,39 +64,14 @@ export function joinStreamWithTable(stream: Flow, table: TableFlow, plan: JoinPl
     usesTime: table.isVersioned && isRepartitioned,
     create(scope, [next]) {
       const skip = (): void => scope.skip(name)
-      const miss = missCounter(scope, { sides, table })
-      const join = streamTableJoin(new TableLookup(scope, table), { kind, combine, next: next!, skip, miss })
+      const count = missCounter(scope, { sides, table })
+      const join = streamTableJoin(new TableLookup(scope, table), { kind, combine, next: next!, skip, count })
       const mayLag = (): boolean => isRepartitioned || scope.busy.size > 0 || scope.hasBacklog(streamTopics)
       return [versions === undefined ? join : retainingVersions(scope, { store: versions, join, mayLag }), NOWHERE]
     },
   })
   stream.graph.tableJoins.push({ ...sides, node: port.node })
   return { ...joined(aligned, table), port }
-}
-
-/** Returns the function that receives the unmatched records, and counts those whose row may exist. */
-function missCounter(
-  scope: Scope,
-  { sides, table }: { sides: Omit<TableJoin, 'node'>; table: TableFlow },
-): (item: Item) => void {
-  const { name, versions, loadsFirst } = sides
-  const lookup = new TableLookup(scope, table)
-  const { graph } = table
-  const topics = inputsBefore(sides.table).map(({ reads }) => reads)
-  if (versions === undefined) {
-    if (loadsFirst !== undefined || sharesSource(graph, sides)) return () => {}
-    const missed = new MissedRows(scope, { name, type: 'unread-row', table: lookup, topics })
-    return ({ key }) => missed.add(key)
-  }
-  // The versions of such a table begin when it was written, which can be long after the events.
-  const lacksTime = extractsTime(graph, sides.stream) && !extractsTime(graph, sides.table)
-  const missed = lacksTime ? new MissedRows(scope, { name, type: 'past-history', table: lookup, topics }) : null
-  return ({ key, timestampMs }) => {
-    const [, latestMs] = lookup.latest(key)
-    if (latestMs === -Infinity) missed?.add(key)
-    else if (latestMs > timestampMs && (lacksTime || timestampMs < scope.versions.get(versions)!.expiredBeforeMs))
-      scope.context.report({ type: 'past-history', source: name, count: 1 })
-  }
 }
 
 /** Adds a stream-stream join, whose second output emits the late records. */

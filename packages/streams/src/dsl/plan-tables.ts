@@ -3,6 +3,7 @@ import { END, keyId } from '../encoding/keys.ts'
 import { deduplicating, expiring } from '../operators/expiring-rows.ts'
 import { FixedWindows } from '../operators/fixed-windows.ts'
 import type { Item, Receiver } from '../operators/item.ts'
+import { watched } from '../operators/late-rows.ts'
 import { changed, relay } from '../operators/operator.ts'
 import { SessionWindows } from '../operators/session-windows.ts'
 import { SlidingWindows } from '../operators/sliding-windows.ts'
@@ -44,7 +45,7 @@ export function tabled(
     isTable: true,
     usesTime: true,
     dropsLate: true,
-    create: (scope, next) => new VersionedTable(scope, { name, historyMs, next }),
+    create: (scope, next) => watched(scope, name, new VersionedTable(scope, { name, historyMs, next })),
   })
   return { ...changes, store: name, view: (stored) => stored, isVersioned: true, ttlMs }
 }
@@ -57,7 +58,12 @@ export function materialized(flow: Partitioned, store: StoreDefinition, ttlMs = 
     isTable: true,
     usesTime: ttlMs !== Infinity,
     create: (scope, next) =>
-      expiring(scope, { name, ttlMs, writer: materializing(scope, { name, next }), tombstones: next }),
+      expiring(scope, {
+        name,
+        ttlMs,
+        writer: watched(scope, name, materializing(scope, { name, next })),
+        tombstones: next,
+      }),
   })
   return { ...changes, store: name, view: (stored) => stored, isVersioned: false, ttlMs }
 }
@@ -126,7 +132,12 @@ export function aggregated(
     isTable: true,
     usesTime: ttlMs !== Infinity,
     create: (scope, next) =>
-      expiring(scope, { name, ttlMs, writer: aggregating(scope, { name, fold, isOfTable, next }), tombstones: next }),
+      expiring(scope, {
+        name,
+        ttlMs,
+        writer: watched(scope, name, aggregating(scope, { name, fold, isOfTable, next })),
+        tombstones: next,
+      }),
   })
   return {
     ...changes,

@@ -1,6 +1,6 @@
 /**
- * Decides which inputs wait for the table of a join (task/table-waits.ts). A stream and a table are merged by event time, so a backlog
- * waits for the next record of a repartitioned table. The table is read ahead instead if:
+ * Decides which inputs wait for the table of a join (task/table-waits.ts). A stream and a table are merged by event time, and only for a
+ * versioned table does a backlog wait for the next record of a repartition. The table is read ahead instead if:
  *
  * - the join has `loadTableFirst`;
  * - it is versioned, and no other operator depends on the order of its input;
@@ -71,18 +71,21 @@ function waitsOf(graph: Graph, { join, group }: { join: TableJoin; group: readon
         : []
     }
     // If the task itself feeds the repartition, those inputs would have to overtake a waiting stream.
-    return waits({ records: 'backlog', needs: feeding(table).length > 1 ? 'nothing' : 'next' })
+    return waits({
+      records: 'backlog',
+      needs: versions === undefined || feeding(table).length > 1 ? 'nothing' : 'next',
+    })
   })
 }
 
-/** Whether an operator relies on the order by event time between a source topic among these inputs and an input that is not among them. */
+/** Whether an operator relies on the order by event time between one of these inputs and an input that is not among them. */
 function isOrderUsed(graph: Graph, ahead: readonly Node[]): boolean {
   const tableJoins = graph.tableJoins.filter(
     ({ versions, loadsFirst }) => versions !== undefined || loadsFirst === true,
   )
   return graph.nodes.some((node) => {
     const inputs = triggersOf({ tableJoins }, node)
-    return inputs.some((one) => ahead.includes(one) && !one.isInternal) && inputs.some((one) => !ahead.includes(one))
+    return inputs.some((one) => ahead.includes(one)) && inputs.some((one) => !ahead.includes(one))
   })
 }
 

@@ -40,8 +40,8 @@ export class MissedRows {
     })
   }
 
+  /** Called for a miss while the table has a backlog. */
   add(key: unknown): void {
-    if (!this.#scope.hasBacklog(this.#options.topics)) return
     const id = keyId(key)
     const count = this.#counts.get(id) ?? 0
     if (count === 0 && this.#counts.size === MISSED_KEYS_MAX) return this.#report(1)

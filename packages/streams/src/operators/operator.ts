@@ -112,12 +112,16 @@ export class Scope {
   readonly timedCalls = new Set<AbortController>()
   /** The event times of the streams that join a versioned table, keyed by the table's store. */
   readonly joinedTimes = new Map<string, InputTime[]>()
+  /** See late-rows.ts. By store. */
+  readonly tableWatchers = new Map<string, Receiver[]>()
   /** The versioned tables, by store. */
   readonly versions = new Map<string, Versions>()
   /** Whether one of these inputs has unprocessed records, or may have some. The task sets it. */
   hasBacklog: (topics: readonly string[]) => boolean = () => true
   /** The wall-clock time of the last call of `process`. */
   nowMs = 0
+  /** The same for the first call. */
+  startedMs = Infinity
   /**
    * If the clock advances event time, an estimate of when the newest processed record was written. It also advances with the wall clock
    * while an input is idle.

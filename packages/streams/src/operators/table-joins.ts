@@ -40,13 +40,13 @@ const SUBSCRIPTIONS = 'v'
 /** Joins a stream with a table. Only stream records trigger results, and only the stream's event time is forwarded. */
 export function streamTableJoin(
   table: TableLookup,
-  options: JoinOptions & { skip(): void; miss(item: Item): void },
+  options: JoinOptions & { skip(): void; count(item: Item, hasRow: boolean): void },
 ): Receiver {
   const { kind, combine, next } = options
   return relay(next, (item) => {
     if (item.key === null && kind === 'inner') return options.skip()
     const row = item.key === null ? null : table.valueAt(item.key, item.timestampMs)
-    if (row === null && item.key !== null) options.miss(item)
+    if (item.key !== null) options.count(item, row !== null)
     if (row !== null || kind === 'left') next.push(changed(item, item.key, combine(item.value, row, item.key)))
   })
 }

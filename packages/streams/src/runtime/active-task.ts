@@ -183,6 +183,7 @@ export class ActiveTask {
       signal,
       wake,
       timers: context.client.activeTime,
+      isBounded: context.settings.until !== undefined,
       stopsAtMs,
       partitionsConfirmedMs,
       globalStores: globals.stores,

@@ -13,8 +13,6 @@ import { listTopicOffsets, type Offsets, type Partitions, partitionsOf } from '.
 
 /** The delays between the requests for the group's offsets. */
 const POLL_BACKOFF = { firstMs: 10, maxMs: 100 }
-/** A wait is reported after this many of them, which take about 30 s. */
-const REPORTED_POLLS = 300
 
 interface BacklogHost {
   readonly layout: Layout
@@ -48,7 +46,7 @@ export class BacklogEnds {
   /** See `TaskContext.backlogEndOf`. */
   request(topic: string, partition: number): BacklogEnd {
     const { signal } = this.#closing
-    const request = { partition, offset: Infinity, hasEndMarkers: this.#context.settings.until === 'end' }
+    const request = { partition, offset: Infinity }
     const isSearching = this.#requests.has(topic)
     getOrInsert(this.#requests, topic, () => []).push(request)
     if (!isSearching) this.#serve(topic).catch((error: unknown) => signal.aborted || this.#host.fail(error))
@@ -107,10 +105,6 @@ export class BacklogEnds {
       for (const committed of await this.#context.retry('fetch the offsets of a table', fetch, { signal }))
         offsets.set(partitionKey(committed), committed.offset)
       if (offsets.entries().every(([key, offset]) => offset >= (ends.get(key) ?? 0))) return
-      if (polls === REPORTED_POLLS) {
-        const message = `A join has waited for 30 s until its table has read the backlog of "${topic}". To join without it, set loadTableFirst: false`
-        this.#context.warn('OTTLA_WAITING_FOR_TABLE', message)
-      }
       await pause(exponentialBackoffMs(polls, POLL_BACKOFF), { timers: this.#context.client.ports.timers, signal })
       signal.throwIfAborted()
     }

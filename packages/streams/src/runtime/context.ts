@@ -18,6 +18,7 @@ export class InstanceContext {
   readonly dropped = new Map<string, Dropped>()
   readonly #stallReportedMs = new Map<string, number>()
   readonly #reportedOpen = new Set<string>()
+  readonly #reportedWaits = new Set<string>()
 
   constructor(client: Client, { topology, settings }: { topology: Topology; settings: Settings }) {
     this.client = client
@@ -46,7 +47,15 @@ export class InstanceContext {
     if (type === 'mispartitioned') return this.emit({ type, source, level: 'warn', message: event.message })
     if (type === 'stalled') return this.#reportStall(source)
     if (type === 'no-later-records') return this.#reportOpen(source)
+    if (type === 'awaits-table') return this.#reportWait(source)
     this.count({ type, source, count: 'count' in event ? event.count : 1, behindMsMax: behindMs })
+  }
+
+  #reportWait(topic: string): void {
+    if (this.#reportedWaits.has(topic)) return
+    this.#reportedWaits.add(topic)
+    const message = `A join waits until its table has read the backlog of "${topic}", and then continues by itself. metrics() has the progress of each task`
+    this.warn('OTTLA_WAITING_FOR_TABLE', message)
   }
 
   #reportOpen(source: string): void {

@@ -14,7 +14,7 @@ export interface Dropped {
 }
 
 export function isMiss(type: string): type is MissType {
-  return type === 'unread-row' || type === 'past-history'
+  return type === 'unread-row' || type === 'past-history' || type === 'late-row'
 }
 
 const UNITS = [
@@ -38,8 +38,13 @@ export function describeDropped({ type, source, count, behindMsMax, advice }: Dr
       )
     case 'unread-row':
       return (
-        `${records} found no row at "${source}", because the table had not read it yet: its event time is later. ` +
-        'To join such rows, set loadTableFirst: true on the join. If they did not exist at that time, set it to false'
+        `${records} found no row at "${source}", because the table had not read it yet. ` +
+        'To join such rows, set loadTableFirst: true on the join. If the row at the event time matters, give the table a history instead'
+      )
+    case 'late-row':
+      return (
+        `${counted('change')} reached the table of "${source}" after a later record of the same key was joined, perhaps with an outdated row. ` +
+        'To wait for all changes that were written before a record, give the table a history, and set loadTableFirst: true on the join'
       )
     case 'past-history':
       return `${records} found no row at "${source}", and ${were} older than the history of the table. Raise its option history, or give it a time function if its rows were written after they became valid`

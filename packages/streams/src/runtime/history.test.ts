@@ -69,7 +69,7 @@ test('a slow source of a history delays only the records that are not live, and 
     assert.deepEqual(joined, ['a+null', 'live+null', 'old+rate'])
     assert.deepEqual(
       fixture.warnings.map(({ code }) => code),
-      ['OTTLA_WAITING_FOR_TABLE'],
+      ['OTTLA_WAITING_FOR_TABLE', 'OTTLA_MISSED_ROW'],
     )
   }))
 

@@ -41,7 +41,7 @@ export function prometheusText(application: string, metrics: StreamsMetrics): st
     ),
     write(
       'missed_rows_total',
-      'Records that found no row in a join, although one may exist.',
+      'Rows that a join with a table may have missed.',
       samplesOf(dropped.filter(({ type }) => isMiss(type))),
     ),
     write('cache_bytes', 'The estimated memory of decoded state.', [[{}, cacheBytes]]),

@@ -71,6 +71,7 @@ export class StreamTask implements Task {
   #process({ nowMs, recordsMax, admitsRecord }: Parameters<Task['process']>[0]): number {
     const { deferred } = this.#scope
     this.#scope.nowMs = nowMs
+    this.#scope.startedMs = Math.min(this.#scope.startedMs, nowMs)
     if (this.#lastInput === null) this.#tick(nowMs)
     let count = 0
     while (count < recordsMax && !this.#scope.isSaturated) {

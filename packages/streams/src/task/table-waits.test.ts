@@ -48,11 +48,11 @@ const CASES: Record<string, Case> = {
     input: REPLAY,
     output: LATEST,
   },
-  'a replay keeps the order of event time with a table behind two repartitions': {
-    define: (app) => app.stream(LEFT).leftJoin('j', moved(app.stream(RIGHT).repartition('first')).toTable('t'), byKey),
+  'a backlog waits for a history behind two repartitions': {
+    define: (app) =>
+      app.stream(LEFT).leftJoin('j', moved(app.stream(RIGHT).repartition('first')).toTable('t', HISTORY), byKey),
     input: { l: 'a10 a30 a500', r: 'a20 a25 a300 a900' },
     output: 'a10+null a30+a25 a500+a300',
-    missedCount: 1,
   },
   'a stream waits for a table that its own task helps to compute': {
     define(app) {
@@ -85,7 +85,7 @@ const CASES: Record<string, Case> = {
   'a stream does not wait for a table that is computed from it': {
     define(app) {
       const stream = app.stream(LEFT)
-      return stream.leftJoin('j', moved(stream).toTable('t', HISTORY), { combine: String })
+      return stream.leftJoin('j', stream.keyBy(() => 'z').toTable('t', HISTORY), { combine: String })
     },
     input: { l: 'a1 d2' },
     output: 'a1 d2',
@@ -94,8 +94,8 @@ const CASES: Record<string, Case> = {
     define(app) {
       const [left, right] = [app.stream(LEFT), app.stream(RIGHT)]
       return [
-        left.leftJoin('j', moved(right).toTable('t', HISTORY), { combine: String }),
-        right.leftJoin('k', moved(left).toTable('u', HISTORY), { combine: String }),
+        left.leftJoin('j', right.keyBy(() => 'z').toTable('t', HISTORY), { combine: String }),
+        right.leftJoin('k', left.keyBy(() => 'z').toTable('u', HISTORY), { combine: String }),
       ]
     },
     input: { l: 'a1 d2', r: 'a3 d4' },
@@ -147,6 +147,7 @@ function clusterOf({ define, input }: Pick<Case, 'define' | 'input'>): MemoryClu
   const app = new StreamsApp({ id: 'app' })
   for (const stream of [define(app)].flat()) stream.to(OUT)
   const cluster = new MemoryCluster(app.compile(), () => 2)
+  cluster.nowMs = 10_000
   for (const [topic, values] of Object.entries(input))
     for (const value of values.split(' '))
       cluster.append(topic, { key: value[0]!, value, timestampMs: Number(value.slice(1)) })
@@ -189,6 +190,19 @@ test('a join with a history warns if it cannot wait, and its remedy ends the war
     const stream = isRepartitioned ? all.repartition('moved') : all
     stream.join('j', moved(all).toTable('t', HISTORY), byKey)
     assert.match(app.compile().ignoredOptions.join(), isRepartitioned ? /^$/ : /"j" can miss rows despite "history"/)
+  }
+})
+
+test('a live record does not wait for a repartition, and the change that it has missed is counted', async () => {
+  for (const options of [{}, HISTORY]) {
+    const define = (app: StreamsApp) =>
+      app.stream(LEFT).join('j', moved(app.stream(RIGHT)).toTable('t', options), byKey)
+    const cluster = clusterOf({ define, input: { r: 'a1' } })
+    await cluster.settle()
+    for (const value of ['a2', 'b2', 'c2', 'd2']) cluster.append('r', { value })
+    cluster.append('l', { key: 'a', value: 'live' })
+    await cluster.settle()
+    assert.deepEqual([String(cluster.records(OUT.name)[0]!.value), cluster.missedCount], ['live+a1', 1])
   }
 })
 

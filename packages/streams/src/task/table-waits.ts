@@ -8,15 +8,17 @@ import type { Scope } from '../operators/operator.ts'
 import type { BacklogEnd } from '../topology.ts'
 import type { Input } from './input.ts'
 
-/** A record whose event time is more recent is live, unless it was there when the task started. */
-const LIVE_AGE_MS_MAX = 60_000
+/** In a continuous run, a record is live if its event time is within this age, and not before the start of the task. */
+const LIVE_AGE_MS_MAX = 3_600_000
+/** A wait is reported after this time. */
+const REPORTED_WAIT_MS = 30_000
 
 export interface WaitPlan {
   /** The input topic that waits. */
   readonly stream: string
   /** The input topic that it waits for. */
   readonly table: string
-  /** Which records wait: the first of the task, those that are not live, or all. */
+  /** Which records wait: the first ones for the backlog at the start, those that are not live, or all. */
   readonly records: 'first' | 'backlog' | 'all'
   /**
    * What they need of the backlog: all of it, or its next record, to be merged with it by event time. With `nothing`, its end is found
@@ -40,23 +42,39 @@ export class TableWait {
   #end: BacklogEnd | null = null
   /** The stream's records below this offset existed before `#end` was requested. */
   #coveredOffset = 0
+  /** The wall-clock time at which the current wait is reported, or null if no record waits. */
+  #reportsAtMs: number | null = null
 
   constructor(scope: Scope, { plan, table }: { plan: WaitPlan; table: Input }) {
     this.table = table
     this.#scope = scope
     this.#plan = plan
+    if (plan.records === 'first') this.#end = scope.context.backlogEndOf(table.topic)
   }
 
   /** Whether the table has not reached the end of its backlog, which may still be on its way through a repartition. */
   get isPending(): boolean {
-    const end = this.#end
-    return end !== null && (this.table.offset < end.offset || (end.hasEndMarkers === true && !this.table.hasEnded))
+    if (this.#end === null) return false
+    // A run that closes all windows emits their results after that offset.
+    const { isBounded, stopsAtMs } = this.#scope.context
+    return this.table.offset < this.#end.offset || (isBounded && stopsAtMs === null && !this.table.hasEnded)
   }
 
   /** Whether the next record of an input must wait. It has been decoded. */
   holds(input: Input): boolean {
-    const { stream, needs, versions } = this.#plan
-    if (input.topic !== stream || !input.hasEvent) return false
+    if (input.topic !== this.#plan.stream) return false
+    const isHeld = input.hasEvent && this.#mustWait(input)
+    const { nowMs, context } = this.#scope
+    this.#reportsAtMs = isHeld ? (this.#reportsAtMs ?? nowMs + REPORTED_WAIT_MS) : null
+    if (isHeld && nowMs >= this.#reportsAtMs!) {
+      this.#reportsAtMs = Infinity
+      context.report({ type: 'awaits-table', source: this.table.topic })
+    }
+    return isHeld
+  }
+
+  #mustWait(input: Input): boolean {
+    const { needs, versions } = this.#plan
     if (versions !== undefined && input.peek()! < this.#scope.versions.get(versions)!.finalBeforeMs) return false
     if (this.#needsNewEnd(input)) {
       this.#coveredOffset = input.endOffset
@@ -67,8 +85,8 @@ export class TableWait {
 
   #needsNewEnd(input: Input): boolean {
     const { records } = this.#plan
-    if (this.#end === null) return true
+    const { context, startedMs, nowMs } = this.#scope
     if (records === 'first' || input.offset < this.#coveredOffset) return false
-    return records === 'all' || input.peek()! < this.#scope.nowMs - LIVE_AGE_MS_MAX
+    return records === 'all' || context.isBounded || input.peek()! < Math.max(startedMs, nowMs - LIVE_AGE_MS_MAX)
   }
 }
