@@ -189,7 +189,8 @@ export class Kafka {
    * producers flush, also the records of earlier calls of `send` and `queue.add`, and the connections close.
    * Handlers can use the client until they end. Idempotent.
    *
-   * By default, a consumer waits 5 s for its handlers, and a queue 20 s. With `timeoutMs` or `signal`, both wait until that deadline, and
+   * By default, a consumer waits `drainTimeoutMs` plus 5 s for its handlers, and a queue 20 s.
+   * With `timeoutMs` or `signal`, both wait until that deadline, and
    * the call resolves at most 2 s after it. Records that are not delivered by then fail with DisposedError.
    */
   async close(options: WaitOptions = {}): Promise<void> {

@@ -105,6 +105,7 @@ const GROUP = {
   heartbeatIntervalMs: true,
   rebalanceTimeoutMs: true,
   processingTimeoutMs: true,
+  drainTimeoutMs: true,
   from: true,
   autoCommit: true,
   onAssigned: true,
@@ -178,7 +179,7 @@ export const INTERNAL: readonly string[] = [
 const ADDED: Readonly<Record<string, readonly string[]>> = {
   openClient: ['findBrokers', 'customSasl', 'kerberos', 'onRequest', 'adminRequestTimeoutMs', 'requestsInFlightMax'],
   ssl: ['nodeOptions'],
-  'GroupConsumer.join': ['autoCreateTopics'],
+  'GroupConsumer.join': ['autoCreateTopics', 'drainTimeoutMs'],
   'ShareConsumer.join': ['autoCreateTopics'],
 }
 

@@ -19,6 +19,8 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'short string': 'a string of at most 32,767 bytes',
 }
 
+const DRAIN_MS_MAX = 24 * 86_400_000
+
 type Options = Readonly<Record<string, unknown>>
 /** Returns what was expected, or null if the value can be sent. */
 type Check = (value: unknown, options: Options) => string | null
@@ -54,6 +56,8 @@ const CHECKS: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     groupInstanceId: text,
     serverAssignor: text,
     rebalanceTimeoutMs: int32,
+    drainTimeoutMs: (value) =>
+      typeof value === 'number' && value >= 0 && value <= DRAIN_MS_MAX ? null : 'a number from 0 ms to 24 days',
   },
   'ShareConsumer.join': {
     topics: texts,

@@ -40,6 +40,11 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
   /** The maximum time that the application may take for a record or batch, in ms, measured per partition. Default: 300,000. */
   readonly processingTimeoutMs?: number
   /**
+   * How long running handlers may continue before their signals abort, in ms, when their partition is revoked or the consumer stops. A
+   * rollout repeats no record whose handler finishes in this time. Default: 0.
+   */
+  readonly drainTimeoutMs?: number
+  /**
    * Where to start if the group has no committed offset, or if that offset is out of range. Default: `end`, as in Kafka, meaning the end
    * offset at the time of `join`. Partitions that are added later are read from their beginning.
    */
@@ -48,7 +53,10 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
    * How often the offsets of processed records are committed. Default: every 5,000 ms. With false, offsets are committed only by `commit`.
    */
   readonly autoCommit?: { readonly everyMs: number } | false
-  /** Called before any records from the newly assigned partitions are delivered. */
+  /**
+   * Called before any records from the newly assigned partitions are delivered. Also called, after `onRevoked`, before the member repeats
+   * abandoned work in a partition that it keeps.
+   */
   readonly onAssigned?: (partitions: readonly GroupPartition[]) => void | Promise<void>
   /** Called after the last records from the revoked partitions have been delivered. Their offsets can still be committed. */
   readonly onRevoked?: (partitions: readonly GroupPartition[]) => void | Promise<void>

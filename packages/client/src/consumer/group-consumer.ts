@@ -3,7 +3,7 @@
  * and the records in progress in group/deliveries.ts. fetcher.ts fetches the records.
  *
  * A batch or record is processed when its handler has returned, when a loop requests the next one, or when it is committed. Only a
- * commit counts once the session's lease has run out: see `accepts` in group/delivery.ts.
+ * commit counts once the application has been told to stop: see `accepts` in group/delivery.ts.
  */
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
 
@@ -124,14 +124,14 @@ export class GroupConsumer {
   /**
    * Whether the member's session is known to be alive. It is false before the member has joined, and from one session timeout after its
    * last successful heartbeat until the next one. Other members may then own its partitions, so no record is delivered. A long loop body
-   * can check this; a handler has `context.signal`. A record or batch that is in progress while this is false does not count as processed,
-   * unless the application commits it, so the application may leave it unfinished.
+   * can check this; a handler has `context.signal`. Once the application has seen it be false, the records in progress are delivered again,
+   * unless the application commits them, so it may leave them unfinished.
    */
   get isAssignmentCurrent(): boolean {
     const { session, deliveries } = this.#member
     if (session.isHeld) return true
     // The application acts on this answer, even if a response that renews the lease is already waiting to be read.
-    deliveries.expire()
+    deliveries.disown()
     return false
   }
 
@@ -162,10 +162,10 @@ export class GroupConsumer {
   }
 
   /**
-   * Calls the handler for each record, across rebalances, at least once. A record is processed when its handler has returned. If the
-   * handler throws, the call rejects with that error, and the record is redelivered: to the next read on this consumer, after the
-   * other partitions' buffered records, or to the partition's next owner. Other errors are the same as for `batches`. The signal is checked between records. Resolves when the consumer
-   * has left because of `leave` or `kafka.close`.
+   * Calls the handler for each record, across rebalances, at least once. A record is processed when its handler has returned, unless the
+   * handler was told to stop: see `HandlerContext.signal`. If the handler throws, the call rejects with that error, and the record is
+   * redelivered: to the next read on this consumer, after the other partitions, or to the partition's next owner. Other errors are the same
+   * as for `batches`. The signal is checked between records. Resolves when the consumer has left because of `leave` or `kafka.close`.
    *
    * The call can be retried after an error. If the consumer has left its group meanwhile, the next call rejoins. The only permanent errors
    * are ProtocolError FENCED_INSTANCE_ID, and DisposedError for a call after `leave`.
@@ -332,7 +332,8 @@ export class GroupConsumer {
   /**
    * Commits the processed records, unless autoCommit is false, and leaves the group. First waits for a running handler of `forEach` or
    * `forEachBatch`, so that no other member also receives the record in progress. If that wait times out, the handler's partition is
-   * reported as lost, not as revoked. Each step has a timeout of 5 seconds. Idempotent. Within one of the consumer's callbacks, the call
+   * reported as lost, not as revoked. Each step has a timeout of 5 seconds, and that wait `drainTimeoutMs` more.
+   * Idempotent. Within one of the consumer's callbacks, the call
    * returns immediately, and the consumer leaves after the callback. Within a handler, the call does not wait for that handler.
    */
   async leave(): Promise<void> {
@@ -472,7 +473,7 @@ export class GroupConsumer {
     const member = await this.#present()
     const { deliveries } = member
     deliveries.beginReading({ concurrency: 1, callsHandlers: false, isKeyed: false })
-    const interrupt = (): void => deliveries.abort()
+    const interrupt = (): void => deliveries.drain()
     signal.addEventListener('abort', interrupt)
     try {
       for (;;) {

@@ -185,7 +185,8 @@ export class ShareConsumer {
   /**
    * Calls the handler for each record, and accepts the record when the handler returns. If the handler throws, the event `record-released`
    * reports the error, and the record is released after `backoffMs`. A handler may also call `accept`, `release` or `reject` itself. The
-   * consumer renews the lock for as long as the handler runs. If the lock is lost anyway, `record.signal` aborts.
+   * consumer renews the lock for as long as the handler runs. If the lock is lost anyway, `record.signal` aborts. The record of
+   * a handler that has accessed this signal is then released, even if the handler returns.
    *
    * Resolves when the consumer has left because of `leave` or `kafka.close`; a later call rejects with DisposedError. Rejects with the
    * signal's reason, or if the consumer cannot be a member of the group. The event `topic-denied` reports a topic that the consumer is not
@@ -422,7 +423,9 @@ export class ShareConsumer {
     const startMs = this.#nowMs
     try {
       await handler(record)
-      record.accept()
+      // A queue's worker accesses the record's signal itself, and applies this rule to the signal of its job.
+      if (delivery.held.isAbandoned && !this.#isWorker) record.release()
+      else record.accept()
     } catch (cause) {
       const error = isError(cause) ? cause : new Error(messageOf(cause))
       const { topic, partition, offset } = record

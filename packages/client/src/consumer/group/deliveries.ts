@@ -5,9 +5,10 @@
 import { assert } from '@ottla/base'
 import { AsyncValue } from '@ottla/base/call-scope'
 import { pause, type Timers } from '@ottla/base/time'
+import type { Client } from '../../client.ts'
 import type { FetchedBatch } from '../fetched-batch.ts'
 import type { Fetcher } from '../fetcher.ts'
-import { Delivery } from './delivery.ts'
+import { Delivery, type DeliveryHost } from './delivery.ts'
 import type { HandlerCall } from './handler-call.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
@@ -48,7 +49,19 @@ export interface TakeOptions extends Merging {
   readonly signal: AbortSignal
 }
 
+export interface DeliveriesOptions {
+  readonly client: Client
+  readonly fetcher: Fetcher
+  readonly partitions: OwnedPartitions
+  readonly session: SessionLease
+  readonly drainTimeoutMs: number
+  /** Revokes the partition, and assigns it again. Null if the application has no `onAssigned`. */
+  readonly reassign: ((owned: OwnedPartition) => Promise<void>) | null
+}
+
 export class Deliveries {
+  readonly #options: DeliveriesOptions
+  readonly #host: DeliveryHost
   readonly #fetcher: Fetcher
   readonly #partitions: OwnedPartitions
   readonly #session: SessionLease
@@ -67,11 +80,23 @@ export class Deliveries {
   needsCallers = false
   #reader: Reader = NO_READER
 
-  constructor(parts: { fetcher: Fetcher; partitions: OwnedPartitions; session: SessionLease; timers: Timers }) {
-    this.#session = parts.session
-    this.#timers = parts.timers
-    this.#fetcher = parts.fetcher
-    this.#partitions = parts.partitions
+  constructor(options: DeliveriesOptions) {
+    const { client, fetcher, partitions, session, drainTimeoutMs } = options
+    this.#options = options
+    this.#session = session
+    this.#timers = client.ports.timers
+    this.#fetcher = fetcher
+    this.#partitions = partitions
+    this.#host = {
+      session,
+      timers: client.activeTime,
+      drainTimeoutMs,
+      isCalledBy: (delivery) => this.ofCaller?.delivery === delivery,
+      onAbandoned: (owned) => {
+        owned.isGoingBack = true
+        partitions.withAbandonedWork = owned
+      },
+    }
   }
 
   /** The batches that handlers of `forEach` and `forEachBatch` are processing. */
@@ -137,21 +162,24 @@ export class Deliveries {
 
   /** Records that `leave` was called from the current handler or loop body, if there is one. */
   callerLeaves(): void {
-    const received = this.callers.value?.received
-    received?.checkSession()
-    received?.confirm()
+    this.callers.value?.received?.confirm()
     this.ofCaller?.leaves()
     for (const call of this.callsToCommit({ isInCallback: false })) this.#leavingCalls.add(call)
   }
 
-  /** Aborts all deliveries. Each delivery ends once its records in progress are finished. */
-  abort(): void {
-    for (const delivery of this.#current) delivery.abort('the consumer is stopping')
+  /** Stops all deliveries. Each delivery ends once its records in progress are finished. */
+  drain(): void {
+    for (const delivery of this.#current) delivery.drain('the consumer is stopping')
   }
 
   /** Aborts all deliveries, because other members may own their partitions. */
   expire(): void {
     for (const delivery of this.#current) delivery.expire()
+  }
+
+  /** Abandons all work in progress, because the application has seen `isAssignmentCurrent` be false. */
+  disown(): void {
+    for (const delivery of this.#current) delivery.disown()
   }
 
   /**
@@ -178,7 +206,7 @@ export class Deliveries {
   /** Ends a delivery. If the batch is unfinished, its remainder becomes the partition's next batch. */
   end(delivery: Delivery): void {
     const { owned, batch, isExhausted } = delivery
-    delivery.hasEnded = true
+    delivery.end()
     this.#current.delete(delivery)
     if (delivery.hasFailed && !isExhausted && delivery.pauseMs === 0) this.#failed = owned
     if (!isExhausted && !this.#reader.callsHandlers) {
@@ -187,12 +215,12 @@ export class Deliveries {
     }
     // Keep tracking the lost partition, because the application may still hold uncommitted results for a record that will be redelivered.
     if (owned.progress.isLost && delivery.lease.isProcessedLate) this.#partitions.handedOver ??= owned
-    const retryOrDeadLetter = owned.progress.end(delivery.lease, { isExhausted })
-    if (retryOrDeadLetter) this.#fetcher.putBack(batch, { hasFailed: delivery.hasFailed })
+    const hasRest = owned.progress.end(delivery.lease, { isExhausted })
+    if (hasRest) this.#fetcher.putBack(batch, { hasFailed: delivery.hasFailed })
     owned.release()
     if (delivery.isShown) this.#fetcher.memory.keep(batch)
-    else if (isExhausted && !retryOrDeadLetter) this.#fetcher.memory.free(batch)
-    if (!retryOrDeadLetter || delivery.pauseMs === 0) return this.#fetcher.release(batch)
+    else if (isExhausted && !hasRest) this.#fetcher.memory.free(batch)
+    if (!hasRest || delivery.pauseMs === 0) return this.#fetcher.release(batch)
     void this.#releaseAfter(pause(delivery.pauseMs, { timers: this.#timers, signal: owned.beginBackoff() }), batch)
   }
 
@@ -209,7 +237,7 @@ export class Deliveries {
     // A retried batch is not merged with further batches, so that its attempts can be counted.
     const isAlone = recordsMax === 0 || owned.progress.hasRest
     const due = isAlone ? batch : this.#fetcher.join(batch, recordsMax, { isWithinVisit })
-    const delivery = Delivery.begin(owned, { batch: due, session: this.#session, onLateWork: this.#onLateWork })
+    const delivery = Delivery.begin(owned, { batch: due, host: this.#host })
     if (delivery === null) this.#fetcher.release(batch)
     else {
       this.#left = null
@@ -218,12 +246,9 @@ export class Deliveries {
     return delivery
   }
 
-  readonly #onLateWork = (owned: OwnedPartition): void => {
-    this.#partitions.withLateWork = owned
-  }
-
   /** Returns what the partition's next delivery must wait for, or null. */
   #waitBefore(owned: OwnedPartition): Promise<unknown> | null {
+    if (owned.isGoingBack && this.#options.reassign !== null) return this.#options.reassign(owned)
     if (owned.progress.needsLookup) return this.#partitions.resolve(owned)
     if (owned !== this.#failed) return null
     this.#failed = null

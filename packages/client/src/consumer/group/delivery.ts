@@ -3,17 +3,27 @@
  * partition-progress.ts tracks which records are processed.
  */
 import { Notifier } from '@ottla/base'
+import type { Timer, Timers } from '@ottla/base/time'
 import type { ConsumerRecord, FetchedBatch, SingleRecords } from '../fetched-batch.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import type { Lease, PartitionProgress } from './partition-progress.ts'
 import { Work } from './processing-timeout.ts'
 import type { SessionLease } from './session-lease.ts'
 
+/** What the deliveries of one member share. */
+export interface DeliveryHost {
+  readonly session: SessionLease
+  readonly timers: Timers
+  readonly drainTimeoutMs: number
+  /** Whether the calling code is a handler of this delivery. */
+  isCalledBy(delivery: Delivery): boolean
+  /** Called when a handler or a loop body has returned from work that does not count as processed. */
+  onAbandoned(owned: OwnedPartition): void
+}
+
 interface Parts {
   readonly batch: FetchedBatch
-  readonly session: SessionLease
-  /** Called when work has ended too late to count as processed. */
-  readonly onLateWork: (owned: OwnedPartition) => void
+  readonly host: DeliveryHost
 }
 
 export class Delivery extends Work {
@@ -24,12 +34,15 @@ export class Delivery extends Work {
   /** The value of `PartitionProgress.generation` when the delivery began. */
   readonly generation: number
   readonly #session: SessionLease
-  readonly #onLateWork: Parts['onLateWork']
+  readonly #host: DeliveryHost
   #records: SingleRecords | null = null
   /** Whether the application may hold views of the batch's buffer. */
   #isShown = false
   #isExhausted = false
   #wasExpired = false
+  /** Whether the application has seen `isAssignmentCurrent` be false. */
+  #isDisowned = false
+  #drainTimer: Timer | null = null
   #abortReason: Error | null = null
   /** The abort controllers of the running handler calls that have accessed their signal. */
   #controllers: Set<AbortController> | null = null
@@ -37,26 +50,26 @@ export class Delivery extends Work {
   #busyCount = 0
   #hasLeavingCall = false
   readonly #blocked = new Notifier()
-  hasEnded = false
+  #hasEnded = false
   /** Whether a handler has thrown. */
   hasFailed = false
   /** The delay before the rest of the batch is redelivered, in ms. */
   pauseMs = 0
 
   /** Creates a delivery for the batch. Returns null if the batch has no records to deliver. */
-  static begin(owned: OwnedPartition, { batch, session, onLateWork }: Parts): Delivery | null {
+  static begin(owned: OwnedPartition, { batch, host }: Parts): Delivery | null {
     const lease = batch.topicId === owned.position?.topicId ? owned.progress.begin(batch) : null
     if (lease === null) return null
     const due = lease.fromOffset === batch.fromOffset ? batch : batch.startingAt(lease.fromOffset)
-    const delivery = new Delivery(owned, { lease, batch: due, session, onLateWork })
+    const delivery = new Delivery(owned, { lease, batch: due, host })
     owned.hold(delivery)
     return delivery
   }
 
-  private constructor(owned: OwnedPartition, { lease, batch, session, onLateWork }: Parts & { lease: Lease }) {
+  private constructor(owned: OwnedPartition, { lease, batch, host }: Parts & { lease: Lease }) {
     super()
-    this.#session = session
-    this.#onLateWork = onLateWork
+    this.#session = host.session
+    this.#host = host
     this.owned = owned
     this.progress = owned.progress
     this.generation = this.progress.generation
@@ -71,6 +84,20 @@ export class Delivery extends Work {
       if (this.#session.hasRunOut) this.expire()
     }
     return this.lease.state === 'open'
+  }
+
+  /**
+   * Whether a handler may start on a record that has waited for its key. A drain includes such records, because the next owner would
+   * otherwise repeat the finished records after them.
+   */
+  get admitsClaimed(): boolean {
+    if (this.isOpen) return true
+    if (this.#drainTimer === null || this.isAborted) return false
+    return this.lease.state !== 'void' && !this.progress.isPaused && this.#session.admitsRecord()
+  }
+
+  get hasEnded(): boolean {
+    return this.#hasEnded
   }
 
   /** Whether the session's lease has run out during the delivery, by the latest reading of the clock. A renewal does not undo that. */
@@ -135,15 +162,14 @@ export class Delivery extends Work {
   }
 
   /**
-   * Decides whether the work that has just ended counts as processed, up to this offset. It does not if the session's lease has run out
-   * meanwhile, because the application may then have left its work to the next owner, and returning looks the same as finishing. An
-   * explicit commit is the application's own decision.
+   * Decides whether the work that has just ended counts as processed, up to this offset. It does not if the application may have been
+   * told to stop, because returning early looks the same as finishing. An explicit commit is the application's own decision.
    */
-  accepts(nextOffset: number): boolean {
+  accepts(nextOffset: number, accessedSignal?: AbortSignal): boolean {
+    const isAbandoned = this.#isDisowned || accessedSignal?.aborted === true
     // A void lease moves no offset, and the loss of a partition is reported separately.
-    if (!this.hasExpired || this.lease.state === 'void' || this.progress.isDeclared(nextOffset)) return true
-    this.expire()
-    this.#onLateWork(this.owned)
+    if (!isAbandoned || this.lease.state === 'void' || this.progress.isDeclared(nextOffset)) return true
+    this.#host.onAbandoned(this.owned)
     return false
   }
 
@@ -191,16 +217,38 @@ export class Delivery extends Work {
     this.abort("the member's session may have expired")
   }
 
+  /** Called when the application has seen `isAssignmentCurrent` be false. */
+  disown(): void {
+    this.#isDisowned = true
+    this.expire()
+  }
+
+  /** Interrupts the delivery, and aborts it after `drainTimeoutMs`. For a planned stop, during which the member still owns the partition. */
+  drain(why: string): void {
+    const { drainTimeoutMs, timers } = this.#host
+    // A handler that stops its own consumer in its last statement has finished, so it may return first.
+    if (drainTimeoutMs === 0) return this.abort(why, { afterPromises: this.#host.isCalledBy(this) })
+    this.progress.interrupt()
+    this.#drainTimer ??= timers.after(drainTimeoutMs, () => this.abort(why))
+  }
+
   /** Interrupts the delivery, and aborts the signals of its running handlers. */
-  abort(why: string): void {
+  abort(why: string, { afterPromises = false } = {}): void {
     if (this.#abortReason !== null) return
     this.progress.interrupt()
     const { topic, partition } = this.owned
     const reason = new DOMException(`The handler of "${topic}-${partition}" was aborted: ${why}`, 'AbortError')
     this.#abortReason = reason
-    // The signals are aborted in a microtask, because their listeners are application code, which must not run in the middle of a state
-    // change.
-    for (const controller of this.#controllers ?? []) void Promise.resolve().then(() => controller.abort(reason))
+    // The signals are aborted later, because their listeners are application code, which must not run in the middle of a state change.
+    for (const controller of this.#controllers ?? []) {
+      if (afterPromises) this.#host.timers.soon(() => controller.abort(reason))
+      else void Promise.resolve().then(() => controller.abort(reason))
+    }
+  }
+
+  end(): void {
+    this.#hasEnded = true
+    this.#drainTimer?.cancel()
   }
 
   /** Aborts the controller when the delivery is aborted, until `unwatch` is called. */

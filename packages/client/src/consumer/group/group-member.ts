@@ -72,6 +72,8 @@ export class GroupMember implements CallHost {
   readonly #ending = new AbortController()
   readonly #running: Promise<void>
   readonly #callbacks = new RebalanceCallbacks((error) => void this.#end(error))
+  /** The calls of `#reassign` that are in progress. */
+  readonly #reassigning = new Set<Promise<void>>()
   #leaving: Promise<void> | null = null
   /** Resolves when the leaving member has finished its commits. No callback precedes that step. */
   readonly #committed = deferred<void>()
@@ -108,7 +110,14 @@ export class GroupMember implements CallHost {
       signal,
     })
     const { fetcher, partitions } = this
-    this.deliveries = new Deliveries({ fetcher, partitions, session: this.session, timers: client.ports.timers })
+    this.deliveries = new Deliveries({
+      client,
+      fetcher,
+      partitions,
+      session: this.session,
+      drainTimeoutMs: options.drainTimeoutMs ?? 0,
+      reassign: options.onAssigned === undefined ? null : (owned) => this.#reassign(owned),
+    })
     const { deliveries } = this
     this.#commits = new OffsetCommits({ client, coordinator, identity })
     this.transactionOffsets = new TransactionOffsets({
@@ -279,15 +288,12 @@ export class GroupMember implements CallHost {
 
   #host(): MembershipHost {
     return {
-      revoke: async (partitions) => await this.#revoke(this.partitions.find(partitions)),
-      lose: async () => await this.#lose(),
-      assign: async (partitions) => {
-        if (this.#leaving !== null) return
-        const added = this.partitions.add(partitions)
-        this.#emit('assigned', partitions)
-        await this.#callbacks.call(this.#options.onAssigned, () => partitions)
-        void this.partitions.begin(added)
+      revoke: async (partitions) => {
+        while (this.#reassigning.size > 0) await Promise.all(this.#reassigning)
+        this.partitions.remove(await this.#revoke(this.partitions.find(partitions)))
       },
+      lose: async () => await this.#lose(),
+      assign: async (partitions) => await this.#assign(partitions),
       fail: (error) => {
         void this.#lose()
         void this.#end(error)
@@ -295,11 +301,34 @@ export class GroupMember implements CallHost {
     }
   }
 
-  async #revoke(going: readonly OwnedPartition[]): Promise<void> {
+  async #assign(partitions: readonly GroupPartition[]): Promise<void> {
+    if (this.#leaving !== null) return
+    const added = this.partitions.add(partitions)
+    this.#emit('assigned', partitions)
+    await this.#callbacks.call(this.#options.onAssigned, () => partitions)
+    void this.partitions.begin(added)
+  }
+
+  /**
+   * Announces that the member goes back in a partition that it keeps, so that an application that stores its own offsets can seek. The
+   * application sees what it would see in an eager rebalance, and the group sees nothing.
+   */
+  async #reassign(owned: OwnedPartition): Promise<void> {
+    const reassigning = this.#revoke([owned]).then(async () => {
+      if (!this.partitions.has(owned)) return
+      this.partitions.remove([owned])
+      await this.#assign([owned])
+    })
+    this.#reassigning.add(reassigning)
+    await reassigning.finally(() => this.#reassigning.delete(reassigning))
+  }
+
+  /** Returns the partitions that were not lost meanwhile. The caller removes them. */
+  async #revoke(going: readonly OwnedPartition[]): Promise<OwnedPartition[]> {
     this.partitions.stop(going)
     await Promise.all(going.map((owned) => owned.released()))
     const left = going.filter(({ progress }) => !progress.isLost)
-    if (left.length === 0) return
+    if (left.length === 0) return left
     this.#emit('revoked', left)
     if (this.#options.autoCommit !== false) await this.#commitOrReport(left)
     this.partitions.handOver(left)
@@ -309,7 +338,7 @@ export class GroupMember implements CallHost {
     await this.#callbacks.call(this.#options.onRevoked, () => left.filter((owned) => owned.revoke()))
     // Hand over the partitions again, because `onRevoked` may have aborted a transaction and left their offsets uncommitted.
     this.partitions.handOver(left.filter((owned) => this.partitions.has(owned)))
-    this.partitions.remove(left)
+    return left
   }
 
   async #lose(): Promise<void> {
@@ -381,7 +410,8 @@ export class GroupMember implements CallHost {
     await this.fetcher[Symbol.asyncDispose]()
     const settled = awaited.map((one) => Promise.race([one.owned.released(), one.blockedByLeave()]))
     if (deadline !== undefined) await unlessAborted(Promise.all(settled), deadline).catch(() => {})
-    else if (settled.length > 0) await this.#bounded(async () => void (await Promise.all(settled)))
+    else if (settled.length > 0)
+      await this.#bounded(async () => void (await Promise.all(settled)), this.#options.drainTimeoutMs ?? 0)
     await this.#bounded(async (signal) => {
       try {
         if (this.#options.autoCommit !== false) await this.#autoCommit(going, signal)
@@ -424,10 +454,10 @@ export class GroupMember implements CallHost {
     return mayCommit ? this.#client.ports.timers.sleep(0) : null
   }
 
-  /** Runs one step of the leave sequence, with a timeout of LEAVE_TIMEOUT_MS. */
-  async #bounded(act: (signal: AbortSignal) => Promise<void>): Promise<void> {
+  /** Runs one step of the leave sequence, with a timeout of LEAVE_TIMEOUT_MS plus `extraMs`. */
+  async #bounded(act: (signal: AbortSignal) => Promise<void>, extraMs = 0): Promise<void> {
     const deadline = new AbortController()
-    const timer = this.#client.activeTime.after(LEAVE_TIMEOUT_MS, () =>
+    const timer = this.#client.activeTime.after(LEAVE_TIMEOUT_MS + extraMs, () =>
       deadline.abort(new Error('Timed out leaving the group')),
     )
     try {

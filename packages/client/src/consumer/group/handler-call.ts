@@ -15,8 +15,9 @@ export interface HandlerContext {
   readonly attempt: number
   /**
    * Aborts when the call should end early: the partition is revoked or lost, the member's session may have expired, the application has
-   * called `seek`, or `forEach` stops. If the handler then throws, its record stays unprocessed, and the attempt is not counted. If the
-   * handler returns, the record is treated as processed, unless the session may have expired during the call.
+   * called `seek`, or `forEach` stops. For a revocation or a stop, it aborts after `drainTimeoutMs`. If a handler has accessed this signal
+   * and ends after it has aborted, by returning or by throwing, its record is delivered again, unless the handler has committed it. The
+   * attempt is not counted.
    */
   readonly signal: AbortSignal
   /**
@@ -47,7 +48,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
   readonly #nextOffset: number
   #isRunning = true
   #isProcessed = false
-  #isLate = false
+  #isAbandoned = false
   #isLeaving = false
   #controller: AbortController | null = null
 
@@ -92,9 +93,9 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     return this.#isProcessed
   }
 
-  /** Whether the handler has returned too late for its work to count as processed. */
-  get isLate(): boolean {
-    return this.#isLate
+  /** Whether the handler has returned, but its work does not count as processed. */
+  get isAbandoned(): boolean {
+    return this.#isAbandoned
   }
 
   /** Whether the handler has accessed its signal, and the signal has aborted. */
@@ -110,7 +111,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
   }
 
   async commitInTransaction(sending: SendOffsets): Promise<PendingCommit> {
-    if (!this.#isRunning && !this.#isProcessed && !this.#isLate)
+    if (!this.#isRunning && !this.#isProcessed && !this.#isAbandoned)
       throw new UsageError(
         'Cannot send offsets to a transaction after the handler has failed: await the transaction in the handler',
       )
@@ -126,10 +127,10 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     else progress.processedBelow(lease, this.#nextOffset)
   }
 
-  /** Called when the handler has returned, directly after a reading of the clock. */
+  /** Called when the handler has returned. */
   returned(): void {
-    if (this.#isProcessed || this.#delivery.accepts(this.#nextOffset)) this.markProcessed()
-    else this.#isLate = true
+    if (this.#isProcessed || this.#delivery.accepts(this.#nextOffset, this.#controller?.signal)) this.markProcessed()
+    else this.#isAbandoned = true
   }
 
   /** Records that the handler has called `leave`. Idempotent. */

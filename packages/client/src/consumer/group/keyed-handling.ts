@@ -1,7 +1,7 @@
 /**
  * Calls a handler for the records of one batch: concurrently for different keys, and in order for the same key. Records without a key are
  * unordered. When a handler fails, no further records are claimed. Claimed records are still handled, except for later records with the
- * failed record's key. No call starts after an interrupt.
+ * failed record's key. No call starts after an interrupt, except for claimed records during a drain.
  *
  * The calls run in lanes, each of which handles one record after another. A record then needs no promise beside its handler's, and one
  * reading of the clock serves its end and the start of the next.
@@ -89,7 +89,7 @@ export class KeyedHandling {
   async #runLane(first: Claim): Promise<void> {
     const { handlers, handler } = this.#options
     this.#laneCount++
-    for (let claim: Claim | null = first; claim !== null && this.#delivery.isOpen; claim = this.#after(claim)) {
+    for (let claim: Claim | null = first; claim !== null && this.#delivery.admitsClaimed; claim = this.#after(claim)) {
       const { record } = claim
       const call = handlers.newCall(this.#delivery, record.offset)
       const caller = handlers.enter(call)

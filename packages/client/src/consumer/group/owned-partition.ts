@@ -14,6 +14,7 @@ import { PartitionProgress } from './partition-progress.ts'
 /** The delivery in progress: see delivery.ts. */
 interface Holder {
   abort(reason: string): void
+  drain(reason: string): void
 }
 
 export class OwnedPartition implements GroupPartition {
@@ -23,6 +24,8 @@ export class OwnedPartition implements GroupPartition {
   position: PartitionPosition | null = null
   /** Identifies the latest `seek` call, so that a superseded call has no effect if its offset lookup finishes late. */
   latestSeek: object | null = null
+  /** Whether the next delivery repeats abandoned work, which the application may have finished. */
+  isGoingBack = false
   readonly #progress = new PartitionProgress()
   readonly #fetcher: Fetcher
   /** The id of the topic to which the progress refers. */
@@ -102,7 +105,9 @@ export class OwnedPartition implements GroupPartition {
     if (!this.progress.isReadable) return this.progress.seek(offset)
     if (this.position === null) return this.#fetcher.add([this.start(offset, undefined)])
     this.progress.seek(offset)
-    this.#cancel('the application has called seek')
+    this.isGoingBack = false
+    this.#delivery?.abort('the application has called seek')
+    this.#endBackoff()
     this.#fetcher.moveTo(this.position, offset)
   }
 
@@ -110,12 +115,14 @@ export class OwnedPartition implements GroupPartition {
   stop(): void {
     this.#catchUp()
     this.progress.stop()
-    this.#cancel('the partition is being revoked')
+    this.#delivery?.drain('the partition is being revoked')
+    this.#endBackoff()
   }
 
   lose(): void {
     this.progress.lose()
-    this.#cancel('the member has lost the partition')
+    this.#delivery?.abort('the member has lost the partition')
+    this.#endBackoff()
     this.release()
   }
 
@@ -154,8 +161,7 @@ export class OwnedPartition implements GroupPartition {
     this.progress.drained({ offset: position.offset, leaderEpoch: position.lastEpoch })
   }
 
-  #cancel(reason: string): void {
-    this.#delivery?.abort(reason)
+  #endBackoff(): void {
     this.#backoff?.abort()
     this.#backoff = null
   }

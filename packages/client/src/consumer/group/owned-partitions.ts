@@ -61,8 +61,8 @@ export class OwnedPartitions {
   #former = new Map<string, FormerPartition>()
   /** A partition that was reassigned while the application had received but not committed some of its records. */
   handedOver: OwnedPartition | null = null
-  /** A partition in which work has ended after the session's lease had run out. The application may still hold the output of that work. */
-  withLateWork: OwnedPartition | null = null
+  /** A partition in which work was abandoned. The application may still hold the output of that work. */
+  withAbandonedWork: OwnedPartition | null = null
   /** Whether newly assigned partitions start paused. */
   isPaused = false
   /** Notified when partitions are added, get their positions, or are removed. */
@@ -75,7 +75,7 @@ export class OwnedPartitions {
   /** Carries over state from the previous membership when the consumer rejoins the group after an error. */
   inherit(last: OwnedPartitions): void {
     this.handedOver = last.handedOver
-    this.withLateWork = last.withLateWork
+    this.withAbandonedWork = last.withAbandonedWork
     this.#former = last.#former
     if (last.isPaused) this.pause(null)
   }

@@ -69,7 +69,11 @@ export class Retries {
     const { call, error } = failed
     const { delivery } = call
     const { attempts = 1, backoff = BACKOFF, deadLetters } = this.#options
-    if (call.wasAborted) return true
+    if (call.wasAborted) {
+      // After any other abort, a callback follows, or the application has itself moved the position or stopped reading.
+      delivery.owned.isGoingBack ||= delivery.hasExpired && delivery.lease.state !== 'void'
+      return true
+    }
     delivery.hasFailed = true
     const blame = blameOf(error)
     if (blame === 'fatal' || (attempts === 1 && deadLetters === undefined)) throw error

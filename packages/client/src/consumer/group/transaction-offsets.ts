@@ -53,7 +53,7 @@ export class TransactionOffsets {
     if (sending.given === undefined) this.#checkNoneIsDiscarded([owned])
     return await this.#commit(sending, () => {
       if (!this.#options.partitions.has(owned)) throw this.#lost(owned)
-      if (call.isLate) throw this.#late(owned)
+      if (call.isAbandoned) throw this.#abandoned(owned)
       return [this.#offsetOf(call, sending)]
     })
   }
@@ -85,15 +85,15 @@ export class TransactionOffsets {
       hasRecords: owned.progress.hasUncommittedRecords,
     }))
     return await this.#commit(sending, ({ hasAllTopics }) => {
-      const { handedOver, withLateWork } = partitions
+      const { handedOver, withAbandonedWork } = partitions
       // Only `onRevoked` may still commit a revoked partition. Any other caller cannot know whether `onRevoked` has discarded the output.
       const isRevoking = handedOver !== null && partitions.has(handedOver) && isInCallback()
       const gone = deliveries.partitions.find((owned) => !partitions.has(owned)) ?? (isRevoking ? null : handedOver)
       partitions.handedOver = null
-      partitions.withLateWork = null
+      partitions.withAbandonedWork = null
       if (gone !== null) throw this.#lost(gone)
       // The records of that work are redelivered, so the transaction could contain their output twice.
-      if (withLateWork !== null) throw this.#late(withLateWork)
+      if (withAbandonedWork !== null) throw this.#abandoned(withAbandonedWork)
       return atCall.map(({ owned, offset, generation, hasRecords }) => {
         if (!partitions.has(owned)) return null
         const call = callOf.get(owned)
@@ -194,11 +194,11 @@ export class TransactionOffsets {
     )
   }
 
-  #late({ topic, partition }: GroupPartition): ProtocolError {
+  #abandoned({ topic, partition }: GroupPartition): ProtocolError {
     return groupError(
       `commit offsets of group "${this.#options.group}"`,
       'ILLEGAL_GENERATION',
-      `the member's session may have expired while it processed "${topic}-${partition}", so those records are delivered again`,
+      `the handler was aborted, or the member's session may have expired while it processed "${topic}-${partition}", so those records are delivered again`,
     )
   }
 

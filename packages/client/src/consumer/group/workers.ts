@@ -49,7 +49,7 @@ export class Workers {
   #stop(error: unknown): void {
     if (this.#failure !== null) return
     this.#failure = { error }
-    this.#options.deliveries.abort()
+    this.#options.deliveries.drain()
     this.#stopping.abort(error)
   }
 

@@ -26,6 +26,7 @@ export class HeldRecord {
   loss: Error | null = null
   /** Created lazily, because few handlers use the abort signal. */
   #aborting: AbortController | null = null
+  #hasAccessedSignal = false
 
   constructor({ topicPartition, key, offset, lock }: Pick<HeldRecord, 'topicPartition' | 'key' | 'offset' | 'lock'>) {
     this.topicPartition = topicPartition
@@ -38,7 +39,13 @@ export class HeldRecord {
     return this.loss !== null
   }
 
+  /** Whether the signal has been accessed, and has aborted before the record was acknowledged. */
+  get isAbandoned(): boolean {
+    return this.#hasAccessedSignal && !this.isSettled && this.signal.aborted
+  }
+
   get signal(): AbortSignal {
+    this.#hasAccessedSignal = true
     this.#aborting ??= new AbortController()
     return this.#aborting.signal
   }
