@@ -11,6 +11,9 @@ import type { PartitionPosition } from './partition-position.ts'
 const EMPTY_SLOTS_MAX = 1024
 /** The default size limit for merged batches, before decompression. Merging larger batches has no benefit. */
 const JOINED_BYTES_MAX = 1024 * 1024
+/** A visit to a partition ends with the batch that reaches one of these limits. Bytes alone would not limit compressed records. */
+const VISIT_BYTES_MAX = 256 * 1024
+const VISIT_RECORDS_MAX = 500
 
 export class FetchBuffer {
   readonly #queues = new Map<ReaderPosition, BufferedPartition>()
@@ -46,14 +49,14 @@ export class FetchBuffer {
 
   /**
    * Takes the next batch, and locks its partition until `release`. Partitions are served round-robin, and one visit to a partition covers
-   * the batches that were buffered when the visit began.
+   * the batches that were buffered when the visit began, up to its limits.
    */
   shift(): FetchedBatch | undefined {
     const queue = this.#ready.shift()
     if (queue === undefined) return undefined
     queue.isOffered = false
     queue.isTaken = true
-    if (queue.batchesLeftInVisit === 0) queue.batchesLeftInVisit = queue.length
+    if (queue.batchesLeftInVisit === 0) queue.batchesLeftInVisit = queue.visitLength
     return this.#takeFrom(queue)
   }
 
@@ -196,6 +199,21 @@ class BufferedPartition {
 
   get length(): number {
     return this.#batches.length - this.#at
+  }
+
+  /** The number of batches in a visit that begins now. */
+  get visitLength(): number {
+    let count = 0
+    for (
+      let bytes = 0, records = 0;
+      count < this.length && bytes < VISIT_BYTES_MAX && records < VISIT_RECORDS_MAX;
+      count++
+    ) {
+      const batch = this.#batches[this.#at + count]!
+      bytes += batch.sizeBytes
+      records += batch.recordCount
+    }
+    return count
   }
 
   get first(): FetchedBatch | undefined {

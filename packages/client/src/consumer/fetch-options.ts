@@ -21,7 +21,8 @@ export interface FetchOptions {
   /** The maximum bytes per partition in a fetch response. Default: 4 MiB. A larger batch is still delivered. */
   readonly partitionBytesMax?: number
   /**
-   * The maximum size of prefetched batches, in bytes. Default: 32 MiB. It may be exceeded by one response per broker. If partitions are
+   * The maximum size of prefetched batches, in bytes. Default: 32 MiB. It may be exceeded by one response and one small
+   * fetch per broker. If partitions are
    * processed concurrently, the batches being processed may use the same amount of memory again.
    */
   readonly bufferBytesMax?: number

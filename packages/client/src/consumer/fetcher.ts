@@ -3,6 +3,9 @@
  * response arrives, unless more than `bufferBytesMax` is buffered. The fetcher follows leader changes, and fetches from a replica in its
  * own rack if the leader selects one. Its owner adds and removes partitions while it runs. A reader may process batches of several
  * partitions concurrently (fetch-buffer.ts).
+ *
+ * A slow reader may take minutes to make room in a buffer that one backlog has filled. Meanwhile, the partitions without buffered batches
+ * are probed, with small fetches that do not wait. Each probe needs an emptier buffer than the one before, so they cannot add up.
  */
 
 import { assert, getOrInsert, Notifier } from '@ottla/base'
@@ -25,6 +28,9 @@ import { UnreadPartitions } from './unread-partitions.ts'
 
 /** The lower bound of the per-partition fetch size, in bytes, regardless of the number of partitions. */
 const PARTITION_BYTES_MIN = 64 * 1024
+/** The minimum time from a fetch to a probe, in ms. A fast reader makes room for a regular fetch sooner, and so never probes. */
+const PROBE_AFTER_MS = 100
+const PROBE_BYTES_MAX = 64 * 1024
 
 export class Fetcher {
   readonly #client: Client
@@ -53,6 +59,10 @@ export class Fetcher {
   readonly #changes = new Notifier()
   #error: Error | null = null
   #isWaiting = false
+  /** When the partitions were last considered for a fetch or a probe. */
+  #fetchedMs = 0
+  /** The size of the buffer at the last probe. Infinity after the response to a regular fetch. */
+  #probedAtBytes = Number.POSITIVE_INFINITY
   readonly #unread: UnreadPartitions
   /** The fetch sessions, by broker id. */
   readonly #sessions = new Map<number, FetchSession>()
@@ -238,7 +248,8 @@ export class Fetcher {
     // paused, or fails on. Fetching must then continue for the other partitions.
     if (this.#isFull && isStarving) this.#buffer.dropPaused()
     const isFull = this.#isFull
-    if (this.#error !== null || (isFull && !isStarving)) return
+    const isProbe = isFull && !isStarving
+    if (this.#error !== null || (isProbe && !this.#isProbeDue)) return
     if (this.#fetching.size > 0 && this.#fetching.size >= this.#client.connections.brokers.size) return
     this.#client.metadata.refreshIfOld()
     const nowMs = this.#client.ports.clock.monotonicMs()
@@ -260,7 +271,9 @@ export class Fetcher {
       if (brokerId === null) this.#unread.retryLater(position, new ProtocolError('LEADER_NOT_AVAILABLE'))
       else if (!this.#fetching.has(brokerId)) getOrInsert(byBroker, brokerId, () => []).push(position)
     }
-    for (const [brokerId, positions] of byBroker) void this.#fetchFrom(brokerId, positions)
+    this.#fetchedMs = nowMs
+    if (isProbe) this.#probedAtBytes = this.#buffer.bytes
+    for (const [brokerId, positions] of byBroker) void this.#fetchFrom(brokerId, { positions, isProbe })
     if (wakeMs !== Number.POSITIVE_INFINITY) this.#wakeAt(wakeMs)
   }
 
@@ -268,18 +281,28 @@ export class Fetcher {
     return this.#buffer.bytes >= this.#settings.bufferBytesMax
   }
 
-  async #fetchFrom(brokerId: number, positions: readonly PartitionPosition[]): Promise<void> {
+  get #isProbeDue(): boolean {
+    if (this.#buffer.bytes >= this.#probedAtBytes) return false
+    return this.#client.ports.clock.monotonicMs() - this.#fetchedMs >= PROBE_AFTER_MS
+  }
+
+  async #fetchFrom(
+    brokerId: number,
+    { positions, isProbe }: { positions: readonly PartitionPosition[]; isProbe: boolean },
+  ): Promise<void> {
     this.#fetching.add(brokerId)
     for (const position of positions) position.isFetching = true
     const { signal } = this.#disposing
     const served = new Set<PartitionPosition>()
     try {
       const session = getOrInsert(this.#sessions, brokerId, () => new FetchSession())
-      const call = { brokerId, positions, settings: this.#requestSettings, lane: this.#lane, session, signal }
+      const settings = isProbe ? probeSettings(this.#requestSettings) : this.#requestSettings
+      const call = { brokerId, positions, settings, lane: this.#lane, session, signal }
       const parts = await fetchFrom(this.#client, call)
       const taken = this.memory.begin(parts.find(({ response }) => response.records !== null)?.response.records)
       for (const part of parts) await this.#take(part, served)
       taken()
+      if (!isProbe) this.#probedAtBytes = Number.POSITIVE_INFINITY
     } catch (error) {
       this.#unread.failed(positions, error)
     } finally {
@@ -380,6 +403,10 @@ export class Fetcher {
     }
     timers.sleep(Math.max(0, atMs - clock.monotonicMs()), { signal }).then(wake, () => {})
   }
+}
+
+function probeSettings(settings: FetcherSettings): FetcherSettings {
+  return { ...settings, fetchWaitMs: 0, fetchBytesMax: Math.min(settings.fetchBytesMax, PROBE_BYTES_MAX) }
 }
 
 /** Returns the broker to fetch from: the preferred read replica (KIP-392) if it is still in the cluster, otherwise the leader, or null. */
