@@ -7,6 +7,7 @@
  */
 // biome-ignore-all lint/style/noRestrictedGlobals: An important event that has no listener becomes a process warning.
 import { channel } from 'node:diagnostics_channel'
+import { BoundedMap } from '@ottla/base'
 import type { FetchedBatch } from './consumer/fetched-batch.ts'
 
 /** Subscribers to this `node:diagnostics_channel` channel receive the events of all clients, tagged with the clientId. */
@@ -16,6 +17,9 @@ const CHANNEL = channel('ottla:client')
 const NEVER_SILENT: readonly string[] = ['job-dead', 'queue-failed'] satisfies EventName[]
 /** The number of different ignored options that a client reports. An application might generate names. */
 const IGNORED_OPTIONS_MAX = 100
+/** The minimum time between two warnings with the same code and group, in ms. */
+const WARNING_INTERVAL_MS = 60_000
+const GROUP_WARNINGS_MAX = 1_000
 
 /** Duplicated from consumer/group/membership.ts to avoid a circular dependency. */
 interface GroupPartition {
@@ -122,6 +126,10 @@ export interface ClientMetrics {
   readonly recordsFetched: number
   /** The size of the fetched records on the wire, in bytes. */
   readonly bytesFetched: number
+  /** Failed calls of a group's handler that are retried after a backoff. Always set by `client.metrics()`. */
+  readonly handlerRetries?: number
+  /** Records that a group's consumer has sent to `deadLetters`. Always set by `client.metrics()`. */
+  readonly deadLetters?: number
   readonly eventCounts: Readonly<Record<EventName, number>>
 }
 
@@ -133,6 +141,8 @@ export class ClientEvents {
   recordsFailed = 0
   recordsFetched = 0
   bytesFetched = 0
+  handlerRetries = 0
+  deadLetters = 0
   readonly #clientId: string
   readonly #listener: Listener | null
   readonly #counts: Record<EventName, number> = {
@@ -154,6 +164,7 @@ export class ClientEvents {
     'consumer-failed': 0,
   }
   readonly #ignoredOptions = new Set<string>()
+  readonly #groupWarnings = new BoundedMap<string, { readonly atMs: number; omitted: number }>(GROUP_WARNINGS_MAX)
 
   constructor(clientId: string, listener: Listener | undefined) {
     this.#clientId = clientId
@@ -168,6 +179,19 @@ export class ClientEvents {
   /** Emits a process warning. It is no event, because applications may handle each type of event exhaustively. */
   warn(code: string, message: string): void {
     process.emitWarning(message, 'OttlaWarning', code)
+  }
+
+  /** Like `warn`, but rate-limited. Each warning says how many were omitted before it. */
+  warnOfGroup(code: string, { group, nowMs, message }: { group: string; nowMs: number; message: () => string }): void {
+    const key = `${code} ${group}`
+    const last = this.#groupWarnings.get(key)
+    if (last !== undefined && nowMs - last.atMs < WARNING_INTERVAL_MS) {
+      last.omitted++
+      return
+    }
+    this.#groupWarnings.set(key, { atMs: nowMs, omitted: 0 })
+    const others = last?.omitted ? ` (${last.omitted} more since the last warning)` : ''
+    this.warn(code, `Group "${group}": ${message()}${others}`)
   }
 
   /** Warns once for each key. */
@@ -198,8 +222,8 @@ export class ClientEvents {
   }
 
   /** `now` supplies the gauge values, which are tracked elsewhere. */
-  metrics(now: Pick<ClientMetrics, 'connectionCount' | 'bufferedBytes'>): ClientMetrics {
-    const { recordsSent, bytesSent, recordsFailed, recordsFetched, bytesFetched } = this
+  metrics(now: Pick<ClientMetrics, 'connectionCount' | 'bufferedBytes'>): Required<ClientMetrics> {
+    const { recordsSent, bytesSent, recordsFailed, recordsFetched, bytesFetched, handlerRetries, deadLetters } = this
     return {
       ...now,
       recordsSent,
@@ -207,6 +231,8 @@ export class ClientEvents {
       recordsFailed,
       recordsFetched,
       bytesFetched,
+      handlerRetries,
+      deadLetters,
       eventCounts: { ...this.#counts },
     }
   }

@@ -191,7 +191,7 @@ export class Client {
   }
 
   /** Returns counters for monitoring. Cheap to call. */
-  metrics(): ClientMetrics {
+  metrics(): Required<ClientMetrics> {
     const bufferedBytes = this.parts.values().reduce((sum, part) => sum + (part.bufferedBytes ?? 0), 0)
     return this.events.metrics({ connectionCount: this.connections.openCount, bufferedBytes })
   }

@@ -106,7 +106,7 @@ export class ProducerFencedError extends Error {
   readonly blame?: Blame = 'fatal'
 }
 
-/** A member did not request more records within processingTimeoutMs, and has left its group. */
+/** A member did not request more records within processingTimeoutMs, or one record has repeatedly cost its session. It has left its group. */
 export class ProcessingTimeoutError extends Error {
   override name = 'ProcessingTimeoutError'
   /** Always `transient`. */

@@ -106,6 +106,7 @@ const GROUP = {
   rebalanceTimeoutMs: true,
   processingTimeoutMs: true,
   drainTimeoutMs: true,
+  batchRecordsMax: true,
   from: true,
   autoCommit: true,
   onAssigned: true,
@@ -179,7 +180,7 @@ export const INTERNAL: readonly string[] = [
 const ADDED: Readonly<Record<string, readonly string[]>> = {
   openClient: ['findBrokers', 'customSasl', 'kerberos', 'onRequest', 'adminRequestTimeoutMs', 'requestsInFlightMax'],
   ssl: ['nodeOptions'],
-  'GroupConsumer.join': ['autoCreateTopics', 'drainTimeoutMs'],
+  'GroupConsumer.join': ['autoCreateTopics', 'drainTimeoutMs', 'batchRecordsMax'],
   'ShareConsumer.join': ['autoCreateTopics'],
 }
 

@@ -56,6 +56,8 @@ const CHECKS: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     groupInstanceId: text,
     serverAssignor: text,
     rebalanceTimeoutMs: int32,
+    batchRecordsMax: (value) =>
+      typeof value === 'number' && value >= 1 && value === Math.floor(value) ? null : 'a positive integer',
     drainTimeoutMs: (value) =>
       typeof value === 'number' && value >= 0 && value <= DRAIN_MS_MAX ? null : 'a number from 0 ms to 24 days',
   },

@@ -79,6 +79,8 @@ export class FetchedBatch {
   #leaderEpoch: number | null = null
   readonly #fromOffset: number
   readonly #untilOffset: number
+  /** The records of a slice. Null for any other batch. */
+  #sliced: readonly ConsumerRecord[] | null = null
 
   /** Joins consecutive batches of a partition into one. @internal */
   static joined(batches: readonly [FetchedBatch, ...FetchedBatch[]]): FetchedBatch {
@@ -101,7 +103,18 @@ export class FetchedBatch {
 
   /** Returns the same batch without the records below this offset. */
   startingAt(fromOffset: number): FetchedBatch {
-    return this.#with({ fromOffset: Math.max(fromOffset, this.#fromOffset) })
+    const rest = this.#with({ fromOffset: Math.max(fromOffset, this.#fromOffset) })
+    rest.#sliced = this.#sliced?.filter(({ offset }) => offset >= fromOffset) ?? null
+    return rest
+  }
+
+  /** Returns the part of the batch in this range. It keeps its records, so that the batch is not decoded again for each slice. @internal */
+  slice(records: readonly ConsumerRecord[], range: { fromOffset: number; untilOffset: number }): FetchedBatch {
+    const partWith = (offset: number): number => this.#parts.findIndex((bytes) => batchLastOffset(bytes, 0) >= offset)
+    const parts = this.#parts.slice(partWith(range.fromOffset), partWith(range.untilOffset - 1) + 1)
+    const slice = this.#with({ ...range, parts })
+    slice.#sliced = records
+    return slice
   }
 
   /** Returns a copy that does not retain the rest of the fetch response. @internal */
@@ -109,7 +122,12 @@ export class FetchedBatch {
     return this.#with({ parts: this.#parts.map((bytes) => Buffer.from(bytes)) })
   }
 
-  #with(changes: { fromOffset?: number; highWatermark?: number; parts?: readonly Buffer[] }): FetchedBatch {
+  #with(changes: {
+    fromOffset?: number
+    untilOffset?: number
+    highWatermark?: number
+    parts?: readonly Buffer[]
+  }): FetchedBatch {
     const { topic, topicId, partition, highWatermark, isAborted, position } = this
     const same = { topic, topicId, partition, highWatermark, isAborted, ...(position === null ? {} : { position }) }
     const parts = this.#parts
@@ -127,7 +145,7 @@ export class FetchedBatch {
     return this.#parts
   }
 
-  /** The raw bytes, as the broker sent them. Joined batches are concatenated. */
+  /** The raw bytes, as the broker sent them. Joined batches are concatenated, and a part of a split batch has the bytes of the whole. */
   get bytes(): Buffer {
     this.#bytes ??= this.#parts.length === 1 ? this.#parts[0]! : Buffer.concat(this.#parts)
     return this.#bytes
@@ -142,15 +160,18 @@ export class FetchedBatch {
 
   /**
    * The batch header. For joined batches, the sizes, counts, last offset and maximum timestamp cover all batches, and the other fields come
-   * from the first batch.
+   * from the first batch. For a part of a split batch, the offsets and the count cover only that part.
    */
   get header(): BatchHeader {
     const all = this.#parts.map((bytes) => readBatchHeader(bytes, 0))
     const [first, last] = [all[0]!, all.at(-1)!]
+    const baseOffset = this.#sliced === null ? first.baseOffset : this.#fromOffset
+    const lastOffset = this.#sliced === null ? last.lastOffset : this.nextOffset - 1
     return {
       ...first,
-      lastOffset: last.lastOffset,
-      lastOffsetDelta: last.lastOffset - first.baseOffset,
+      baseOffset,
+      lastOffset,
+      lastOffsetDelta: lastOffset - baseOffset,
       sizeBytes: all.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
       recordCount: this.recordCount,
       maxTimestampMs: Math.max(...all.map(({ maxTimestampMs }) => maxTimestampMs)),
@@ -178,9 +199,9 @@ export class FetchedBatch {
     return this.#leaderEpoch
   }
 
-  /** The number of records in the batch, including those outside the requested range. @internal */
+  /** The number of records in the batch, including those outside the requested range unless it is a slice. @internal */
   get recordCount(): number {
-    return this.#parts.reduce((count, bytes) => count + batchRecordCount(bytes, 0), 0)
+    return this.#sliced?.length ?? this.#parts.reduce((count, bytes) => count + batchRecordCount(bytes, 0), 0)
   }
 
   /**
@@ -189,6 +210,7 @@ export class FetchedBatch {
    * DecompressionError.
    */
   records(): ConsumerRecord[] {
+    if (this.#sliced !== null) return this.#sliced.map((record) => ({ ...record }))
     const records: ConsumerRecord[] = []
     for (const bytes of this.#parts) {
       try {
@@ -208,6 +230,35 @@ export class FetchedBatch {
 
   #isRequested(offset: number): boolean {
     return offset >= this.#fromOffset && offset < this.#untilOffset
+  }
+}
+
+/** Splits a batch into consecutive slices. The constructor and `next` throw RecordFormatError or DecompressionError. */
+export class BatchSlices {
+  readonly #batch: FetchedBatch
+  readonly #records: SingleRecords
+  #first: ConsumerRecord | null
+  #fromOffset: number
+
+  constructor(batch: FetchedBatch) {
+    this.#batch = batch
+    this.#records = batch.singly()
+    this.#first = this.#records.next()
+    this.#fromOffset = batch.fromOffset
+  }
+
+  /** Returns the next slice, which ends at the first of the `splitOffsets` after its first record. The last one ends with the batch. */
+  next(recordsMax: number, splitOffsets: readonly number[]): FetchedBatch {
+    const records: ConsumerRecord[] = []
+    const endOffset =
+      splitOffsets.find((offset) => offset > (this.#first?.offset ?? offset)) ?? Number.POSITIVE_INFINITY
+    while (this.#first !== null && this.#first.offset < endOffset && records.length < recordsMax) {
+      records.push(this.#first)
+      this.#first = this.#records.next()
+    }
+    const range = { fromOffset: this.#fromOffset, untilOffset: this.#first?.offset ?? this.#batch.nextOffset }
+    this.#fromOffset = range.untilOffset
+    return this.#batch.slice(records, range)
   }
 }
 

@@ -44,6 +44,8 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
    * rollout repeats no record whose handler finishes in this time. Default: 0.
    */
   readonly drainTimeoutMs?: number
+  /** The maximum number of records in a batch of `forEachBatch` or `batches`, like Kafka's `max.poll.records`. Default: no limit. */
+  readonly batchRecordsMax?: number
   /**
    * Where to start if the group has no committed offset, or if that offset is out of range. Default: `end`, as in Kafka, meaning the end
    * offset at the time of `join`. Partitions that are added later are read from their beginning.

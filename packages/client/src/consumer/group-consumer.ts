@@ -15,6 +15,7 @@ import { createMissing } from '../missing-topics.ts'
 import { checkOptions } from '../option-names.ts'
 import { checkGroupTimeouts } from '../option-values.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
+import { BlockingRecords } from './group/blocking-records.ts'
 import type { Merging } from './group/deliveries.ts'
 import type { Delivery } from './group/delivery.ts'
 import {
@@ -101,7 +102,14 @@ export class GroupConsumer {
     const isFromEnd = (options.from ?? 'end') === 'end'
     const lookupOptions = { isolation: options.isolation ?? 'read_uncommitted', ...abort }
     const atStart = isFromEnd ? await PartitionsAtStart.load(client, subscriptionOf(options), lookupOptions) : null
-    return new GroupConsumer({ client, coordinator, options, protocol, atStart })
+    return new GroupConsumer({
+      client,
+      coordinator,
+      options,
+      protocol,
+      atStart,
+      blockingRecords: new BlockingRecords(group),
+    })
   }
 
   private constructor(joining: GroupMemberOptions) {
@@ -207,7 +215,8 @@ export class GroupConsumer {
 
   /**
    * Like `forEach`, but with whole batches, as producers sent them. Small buffered batches are joined, up to 500 records or 1 MiB, as long
-   * as the application processes them quickly. If the handler throws, all uncommitted records of the batch are redelivered.
+   * as the application processes them quickly, and those above `batchRecordsMax` are split. If the handler throws, all uncommitted records
+   * of the batch are redelivered. With `deadLetters`, a batch is halved after its last attempt, until only single records fail.
    */
   async forEachBatch(
     handler: (batch: FetchedBatch, context: HandlerContext) => unknown,
@@ -220,7 +229,7 @@ export class GroupConsumer {
       merging: () => ({ recordsMax: this.#batchSize.recordsMax }),
       process: async (delivery, handlers) => {
         const beganMs = this.#nowMs
-        const hasSucceeded = await handlers.batch(delivery, traced)
+        const hasSucceeded = await handlers.batches(delivery, traced)
         if (hasSucceeded) this.#batchSize.learn(delivery.batch.recordCount, this.#nowMs - beganMs)
       },
     })
@@ -454,13 +463,17 @@ export class GroupConsumer {
 
   async *#batches(options: { signal?: AbortSignal }): AsyncGenerator<FetchedBatch, void, void> {
     for await (const delivery of this.#deliveries(options, () => this.#batchSize.recordsMax)) {
-      const batch = delivery.wholeBatch()
-      if (batch === null) continue
-      delivery.progress.markYielded(delivery.lease, batch.nextOffset)
       const beganMs = this.#nowMs
-      yield batch
-      delivery.confirmBatch()
-      this.#batchSize.learn(batch.recordCount, this.#nowMs - beganMs)
+      for (let batch = delivery.nextBatch(); batch !== null; batch = delivery.nextBatch()) {
+        delivery.progress.markYielded(delivery.lease, batch.nextOffset)
+        yield batch
+        delivery.confirmBatch(batch)
+        if (batch.nextOffset === delivery.batch.nextOffset) {
+          this.#batchSize.learn(delivery.batch.recordCount, this.#nowMs - beganMs)
+          break
+        }
+        await this.#member.share.next()
+      }
     }
   }
 

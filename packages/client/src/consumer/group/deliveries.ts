@@ -8,6 +8,7 @@ import { pause, type Timers } from '@ottla/base/time'
 import type { Client } from '../../client.ts'
 import type { FetchedBatch } from '../fetched-batch.ts'
 import type { Fetcher } from '../fetcher.ts'
+import type { BlockingRecords } from './blocking-records.ts'
 import { Delivery, type DeliveryHost } from './delivery.ts'
 import type { HandlerCall } from './handler-call.ts'
 import type { OwnedPartition } from './owned-partition.ts'
@@ -55,6 +56,10 @@ export interface DeliveriesOptions {
   readonly partitions: OwnedPartitions
   readonly session: SessionLease
   readonly drainTimeoutMs: number
+  readonly batchRecordsMax: number
+  readonly blockingRecords: BlockingRecords
+  /** Called with an error that is fatal to the member. */
+  readonly onError: (error: Error) => void
   /** Revokes the partition, and assigns it again. Null if the application has no `onAssigned`. */
   readonly reassign: ((owned: OwnedPartition) => Promise<void>) | null
 }
@@ -81,7 +86,7 @@ export class Deliveries {
   #reader: Reader = NO_READER
 
   constructor(options: DeliveriesOptions) {
-    const { client, fetcher, partitions, session, drainTimeoutMs } = options
+    const { client, fetcher, partitions, session, drainTimeoutMs, batchRecordsMax } = options
     this.#options = options
     this.#session = session
     this.#timers = client.ports.timers
@@ -89,7 +94,8 @@ export class Deliveries {
     this.#partitions = partitions
     this.#host = {
       session,
-      timers: client.activeTime,
+      activeTime: client.activeTime,
+      batchRecordsMax,
       drainTimeoutMs,
       isCalledBy: (delivery) => this.ofCaller?.delivery === delivery,
       onAbandoned: (owned) => {
@@ -220,8 +226,11 @@ export class Deliveries {
     owned.release()
     if (delivery.isShown) this.#fetcher.memory.keep(batch)
     else if (isExhausted && !hasRest) this.#fetcher.memory.free(batch)
-    if (!hasRest || delivery.pauseMs === 0) return this.#fetcher.release(batch)
-    void this.#releaseAfter(pause(delivery.pauseMs, { timers: this.#timers, signal: owned.beginBackoff() }), batch)
+    if (!hasRest || delivery.pauseMs === 0) this.#fetcher.release(batch)
+    else void this.#releaseAfter(pause(delivery.pauseMs, { timers: this.#timers, signal: owned.beginBackoff() }), batch)
+    const { blocking } = delivery
+    const error = blocking && this.#options.blockingRecords.expired(owned, blocking)
+    if (error !== null) this.#options.onError(error)
   }
 
   /** Starts delivering a batch. Returns null if none of its records can be delivered now. */

@@ -3,8 +3,9 @@
  * partition-progress.ts tracks which records are processed.
  */
 import { Notifier } from '@ottla/base'
-import type { Timer, Timers } from '@ottla/base/time'
-import type { ConsumerRecord, FetchedBatch, SingleRecords } from '../fetched-batch.ts'
+import type { ActiveTime, Timer } from '@ottla/base/time'
+import { BatchSlices, type ConsumerRecord, type FetchedBatch, type SingleRecords } from '../fetched-batch.ts'
+import type { Suspects } from './blocking-records.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import type { Lease, PartitionProgress } from './partition-progress.ts'
 import { Work } from './processing-timeout.ts'
@@ -13,8 +14,9 @@ import type { SessionLease } from './session-lease.ts'
 /** What the deliveries of one member share. */
 export interface DeliveryHost {
   readonly session: SessionLease
-  readonly timers: Timers
+  readonly activeTime: ActiveTime
   readonly drainTimeoutMs: number
+  readonly batchRecordsMax: number
   /** Whether the calling code is a handler of this delivery. */
   isCalledBy(delivery: Delivery): boolean
   /** Called when a handler or a loop body has returned from work that does not count as processed. */
@@ -36,6 +38,11 @@ export class Delivery extends Work {
   readonly #session: SessionLease
   readonly #host: DeliveryHost
   #records: SingleRecords | null = null
+  #slices: BatchSlices | null = null
+  /** The offsets of the latest record or batch that the application has received. −1 before the first. */
+  #firstOffset = -1
+  #lastOffset = -1
+  readonly #stalledBeforeMs: number
   /** Whether the application may hold views of the batch's buffer. */
   #isShown = false
   #isExhausted = false
@@ -70,6 +77,7 @@ export class Delivery extends Work {
     super()
     this.#session = host.session
     this.#host = host
+    this.#stalledBeforeMs = host.activeTime.stalledMs
     this.owned = owned
     this.progress = owned.progress
     this.generation = this.progress.generation
@@ -103,6 +111,24 @@ export class Delivery extends Work {
   /** Whether the session's lease has run out during the delivery, by the latest reading of the clock. A renewal does not undo that. */
   get hasExpired(): boolean {
     return this.#wasExpired || this.#session.hasRunOut
+  }
+
+  /** The records that were in progress during a stall that has outlasted the session's lease, or null if there was no such stall. */
+  get blocking(): (Suspects & { readonly stalledMs: number }) | null {
+    if (this.#lastOffset < 0 || !this.#isOutsideSession) return null
+    const stalledMs = this.#host.activeTime.stalledMs - this.#stalledBeforeMs
+    // After a shorter stall, the network or the coordinator is the more likely cause.
+    if (stalledMs < this.#session.durationMs / 2) return null
+    return { firstOffset: this.#firstOffset, lastOffset: this.#lastOffset, stalledMs }
+  }
+
+  get #isOutsideSession(): boolean {
+    return this.#wasExpired || !this.#session.admitsRecord() || this.progress.isLost
+  }
+
+  /** Called when one of several concurrent handlers has ended. Any of those that end after a stall may have caused it. */
+  endedConcurrently(offset: number): void {
+    if (this.#isOutsideSession) this.#firstOffset = Math.min(this.#firstOffset, offset)
   }
 
   /** Whether every record of the batch has been read. */
@@ -153,6 +179,7 @@ export class Delivery extends Work {
     this.#records ??= this.batch.singly()
     const record = this.#records.next()
     if (record === null) this.#isExhausted = true
+    else this.#firstOffset = this.#lastOffset = record.offset
     return record
   }
 
@@ -178,11 +205,12 @@ export class Delivery extends Work {
     if (this.#keepsYielded()) this.progress.confirmYielded()
   }
 
-  /** Like `confirm`, for the whole batch. */
-  confirmBatch(): void {
+  /** Like `confirm`, for a result of `nextBatch`. */
+  confirmBatch(batch: FetchedBatch): void {
     this.checkSession()
     this.confirm()
-    if (this.progress.isDeclared(this.batch.nextOffset) || this.lease.state === 'void') this.finish()
+    this.progressed()
+    if (this.progress.isDeclared(batch.nextOffset) || this.lease.state === 'void') this.finish(batch)
   }
 
   /** Called when a loop exits early. Its last records stay yielded, so that a commit or the next read includes them. */
@@ -200,16 +228,25 @@ export class Delivery extends Work {
     return record
   }
 
-  /** Returns the whole batch, or null after an interrupt. */
-  wholeBatch(): FetchedBatch | null {
+  /**
+   * Returns the whole batch or, if it exceeds `batchRecordsMax` or must be split at these ascending offsets, its next slice. Returns null
+   * after an interrupt. Throws RecordFormatError or DecompressionError.
+   */
+  nextBatch(splitOffsets: readonly number[] = []): FetchedBatch | null {
     if (!this.isOpen) return null
     this.#isShown = true
-    return this.batch
+    const { batchRecordsMax } = this.#host
+    if (splitOffsets.length > 0 || this.batch.recordCount > batchRecordsMax)
+      this.#slices ??= new BatchSlices(this.batch)
+    const batch = this.#slices?.next(batchRecordsMax, splitOffsets) ?? this.batch
+    this.#firstOffset = batch.fromOffset
+    this.#lastOffset = batch.nextOffset - 1
+    return batch
   }
 
-  /** Marks the whole batch as processed. */
-  finish(): void {
-    this.#isExhausted = true
+  /** Called when a result of `nextBatch` is processed. */
+  finish({ nextOffset }: FetchedBatch): void {
+    this.#isExhausted = nextOffset === this.batch.nextOffset
   }
 
   expire(): void {
@@ -225,11 +262,11 @@ export class Delivery extends Work {
 
   /** Interrupts the delivery, and aborts it after `drainTimeoutMs`. For a planned stop, during which the member still owns the partition. */
   drain(why: string): void {
-    const { drainTimeoutMs, timers } = this.#host
+    const { drainTimeoutMs, activeTime } = this.#host
     // A handler that stops its own consumer in its last statement has finished, so it may return first.
     if (drainTimeoutMs === 0) return this.abort(why, { afterPromises: this.#host.isCalledBy(this) })
     this.progress.interrupt()
-    this.#drainTimer ??= timers.after(drainTimeoutMs, () => this.abort(why))
+    this.#drainTimer ??= activeTime.after(drainTimeoutMs, () => this.abort(why))
   }
 
   /** Interrupts the delivery, and aborts the signals of its running handlers. */
@@ -241,7 +278,7 @@ export class Delivery extends Work {
     this.#abortReason = reason
     // The signals are aborted later, because their listeners are application code, which must not run in the middle of a state change.
     for (const controller of this.#controllers ?? []) {
-      if (afterPromises) this.#host.timers.soon(() => controller.abort(reason))
+      if (afterPromises) this.#host.activeTime.soon(() => controller.abort(reason))
       else void Promise.resolve().then(() => controller.abort(reason))
     }
   }

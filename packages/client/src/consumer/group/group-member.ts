@@ -18,6 +18,7 @@ import { DisposedError, ProcessingTimeoutError } from '../../errors.ts'
 import { EventLoopShare } from '../event-loop-share.ts'
 import { Fetcher } from '../fetcher.ts'
 import { fetchOptions, type GroupConsumerOptions, resetPolicyOf, subscriptionOf } from '../group-consumer-options.ts'
+import type { BlockingRecords } from './blocking-records.ts'
 import { ClassicMembership } from './classic-membership.ts'
 import { ConsumerMembership } from './consumer-membership.ts'
 import { Deliveries, type TakeOptions } from './deliveries.ts'
@@ -53,6 +54,7 @@ export interface GroupMemberOptions {
   readonly options: GroupConsumerOptions
   readonly protocol: 'consumer' | 'classic'
   readonly atStart: PartitionsAtStart | null
+  readonly blockingRecords: BlockingRecords
 }
 
 export class GroupMember implements CallHost {
@@ -82,7 +84,7 @@ export class GroupMember implements CallHost {
   #hasReportedError = false
 
   /** Creates the member and starts joining the group. */
-  constructor({ client, coordinator, options, protocol, atStart }: GroupMemberOptions) {
+  constructor({ client, coordinator, options, protocol, atStart, blockingRecords }: GroupMemberOptions) {
     this.#client = client
     this.#options = options
     const { autoCommit, processingTimeoutMs: timeoutMs = PROCESSING_TIMEOUT_MS } = options
@@ -116,6 +118,9 @@ export class GroupMember implements CallHost {
       partitions,
       session: this.session,
       drainTimeoutMs: options.drainTimeoutMs ?? 0,
+      batchRecordsMax: options.batchRecordsMax ?? Number.POSITIVE_INFINITY,
+      blockingRecords,
+      onError: (error) => void this.#end(error),
       reassign: options.onAssigned === undefined ? null : (owned) => this.#reassign(owned),
     })
     const { deliveries } = this

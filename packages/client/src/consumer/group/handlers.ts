@@ -4,7 +4,7 @@ import type { ConsumerRecord, FetchedBatch } from '../fetched-batch.ts'
 import type { Caller, Deliveries } from './deliveries.ts'
 import type { Delivery } from './delivery.ts'
 import { type CallSettings, HandlerCall, type HandlerContext } from './handler-call.ts'
-import type { Retries } from './retries.ts'
+import { failedRecord, type Retries } from './retries.ts'
 
 /**
  * The number of initial handler calls that always get their own async context. This is enough to detect most applications that
@@ -68,7 +68,7 @@ export class Handlers {
         call.returned()
       } catch (error) {
         call.end()
-        if (await retries.retryOrDeadLetter({ call, error, record })) return
+        if (await retries.retryOrDeadLetter({ call, error, ...failedRecord(record) })) return
         next = yieldIfDue()
       } finally {
         caller.call = null
@@ -76,11 +76,28 @@ export class Handlers {
     }
   }
 
-  /** Calls the handler with the batch, and returns whether the handler succeeded. Rejects if an error is fatal to `forEachBatch`. */
-  async batch(delivery: Delivery, handler: Handler<FetchedBatch>): Promise<boolean> {
-    const batch = delivery.wholeBatch()
-    if (batch === null) return false
-    const attempt = this.options.retries.attemptAt(delivery, batch.fromOffset)
+  /**
+   * Calls the handler with the batch, or with each of its slices, and returns whether all calls succeeded. Rejects if an error is fatal to
+   * `forEachBatch`.
+   */
+  async batches(delivery: Delivery, handler: Handler<FetchedBatch>): Promise<boolean> {
+    const { retries, yieldIfDue } = this.options
+    for (;;) {
+      const batch = delivery.nextBatch(retries.splitOffsets(delivery))
+      if (batch === null || !(await this.#batch(delivery, { batch, handler }))) return false
+      delivery.finish(batch)
+      if (delivery.isExhausted) return !delivery.hasFailed
+      await yieldIfDue()
+    }
+  }
+
+  /** Returns whether the batch is processed, by its handler or as a dead letter. */
+  async #batch(
+    delivery: Delivery,
+    { batch, handler }: { batch: FetchedBatch; handler: Handler<FetchedBatch> },
+  ): Promise<boolean> {
+    const { retries } = this.options
+    const attempt = retries.attemptAt(delivery, batch.fromOffset)
     const call = new HandlerCall(delivery, { settings: this.options, nextOffset: batch.nextOffset, attempt })
     const caller = this.enter(call)
     try {
@@ -88,12 +105,17 @@ export class Handlers {
       call.end()
       delivery.checkSession()
       call.returned()
-      if (call.isProcessed) delivery.finish()
-      return true
+      return call.isProcessed
     } catch (error) {
       call.end()
-      if (!(await this.options.retries.retryOrDeadLetter({ call, error, record: null }))) delivery.finish()
-      return false
+      // The handler may have committed a part of its batch.
+      const offset = Math.max(batch.fromOffset, delivery.progress.doneOffset ?? 0)
+      return !(await retries.retryOrDeadLetter({
+        call,
+        error,
+        offset,
+        records: () => batch.startingAt(offset).records(),
+      }))
     } finally {
       caller.call = null
     }

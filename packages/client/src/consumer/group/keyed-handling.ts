@@ -10,7 +10,7 @@ import { Notifier } from '@ottla/base'
 import type { ConsumerRecord } from '../fetched-batch.ts'
 import type { Delivery } from './delivery.ts'
 import type { Handler, Handlers } from './handlers.ts'
-import type { FailedCall } from './retries.ts'
+import { type FailedCall, failedRecord } from './retries.ts'
 
 export interface KeyedHandlingOptions {
   readonly handlers: Handlers
@@ -31,7 +31,7 @@ export class KeyedHandling {
   readonly #options: KeyedHandlingOptions
   /** The latest claim of each key that has a record in progress. */
   readonly #lastByKey = new Map<string, Claim>()
-  readonly #failures: (FailedCall & { readonly record: ConsumerRecord })[] = []
+  readonly #failures: FailedCall[] = []
   /** Notified when there may be work for another lane, and when the last lane has ended. */
   readonly #lanesChanged = new Notifier()
   #laneCount = 0
@@ -52,8 +52,7 @@ export class KeyedHandling {
       if (claim !== null) void this.#runLane(claim)
     }
     if (this.#unreadable !== null) throw this.#unreadable.error
-    for (const failed of this.#failures.sort((a, b) => a.record.offset - b.record.offset))
-      await retries.retryOrDeadLetter(failed)
+    for (const failed of this.#failures.sort((a, b) => a.offset - b.offset)) await retries.retryOrDeadLetter(failed)
   }
 
   /** Claims records until it finds one that need not wait for its key. Returns null if no more can be claimed now. */
@@ -99,10 +98,11 @@ export class KeyedHandling {
         turn = handlers.options.yieldIfDue()
         call.returned()
       } catch (error) {
-        this.#failures.push({ call, error, record })
+        this.#failures.push({ call, error, ...failedRecord(record) })
         break
       } finally {
         call.end()
+        this.#delivery.endedConcurrently(record.offset)
         caller.call = null
       }
       if (turn !== null) await turn

@@ -2,15 +2,20 @@
  * Handles a failed record or batch: retries it with backoff, and sends it to the dead-letter topic after the last attempt. Only an error
  * caused by the record counts as an attempt or produces a dead letter (see blame.ts). No handler holds the record during a backoff, so the
  * backoff does not count as processing time, other partitions continue, and the partition can be revoked.
+ *
+ * Only a record that has failed alone becomes a dead letter. After its last attempt, a batch is halved, and so is each half that fails,
+ * without a backoff. A single record then gets all its attempts.
  */
-import { getOrInsert } from '@ottla/base'
+import { getOrInsert, isError } from '@ottla/base'
+import { ProtocolError } from '@ottla/protocol'
 import { isLogAppendTime } from '@ottla/protocol/records'
 import { blameOf, isUnrecoverable } from '../../blame.ts'
 import type { Client } from '../../client.ts'
-import type { Blame } from '../../errors.ts'
+import { type Blame, RecordTooLargeError } from '../../errors.ts'
+import { isTooLarge } from '../../producer/rejection.ts'
 import { type Backoff, backoffMs } from '../../retry.ts'
 import type { ConsumerRecord } from '../fetched-batch.ts'
-import { type DeadLetterOptions, deadLetterOf } from './dead-letters.ts'
+import { type DeadLetterOptions, deadLetterOf, errorText } from './dead-letters.ts'
 import type { Delivery } from './delivery.ts'
 import type { HandlerCall } from './handler-call.ts'
 import type { PartitionProgress } from './partition-progress.ts'
@@ -24,8 +29,15 @@ export interface RetryOptions {
 export interface FailedCall {
   readonly call: HandlerCall
   readonly error: unknown
-  /** The failed record, or null if a batch handler failed. */
-  readonly record: ConsumerRecord | null
+  /** The offset of the record, or of the first unprocessed record of the batch. */
+  readonly offset: number
+  /** Returns the call's unprocessed records. */
+  readonly records: () => readonly ConsumerRecord[]
+}
+
+/** Describes the failure of a single record. A closure in the caller's loop would cost an allocation for every record. */
+export function failedRecord(record: ConsumerRecord): Pick<FailedCall, 'offset' | 'records'> {
+  return { offset: record.offset, records: () => [record] }
 }
 
 type Counts = Record<Exclude<Blame, 'fatal'>, number>
@@ -34,9 +46,13 @@ type Counts = Record<Exclude<Blame, 'fatal'>, number>
 interface Failures {
   readonly generation: number
   readonly counts: Map<number, Counts>
+  /** The ascending offsets at which the parts of a failed batch end. */
+  splitOffsets: readonly number[]
 }
 
 const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 60_000 }
+/** A record that is retried after this many failures is reported. */
+const REPORTED_FAILURES_MIN = 3
 
 export class Retries {
   readonly #client: Client
@@ -61,14 +77,22 @@ export class Retries {
     return failures?.generation === generation ? 1 + (failures.counts.get(offset)?.record ?? 0) : 1
   }
 
+  /** Returns the ascending offsets at which the delivery's batch must be split. */
+  splitOffsets({ progress, generation }: Delivery): readonly number[] {
+    const failures = this.#failures?.get(progress)
+    if (failures?.generation !== generation) return []
+    failures.splitOffsets = failures.splitOffsets.filter((offset) => offset > (progress.doneOffset ?? 0))
+    return failures.splitOffsets
+  }
+
   /**
    * Returns true if the delivery must end, so that its unprocessed records are redelivered after a backoff. Returns false if the record has
    * been sent to the dead-letter topic. Rethrows the error if it is fatal for `forEach`.
    */
   async retryOrDeadLetter(failed: FailedCall): Promise<boolean> {
-    const { call, error } = failed
+    const { call, error, offset } = failed
     const { delivery } = call
-    const { attempts = 1, backoff = BACKOFF, deadLetters } = this.#options
+    const { attempts = 1, deadLetters } = this.#options
     if (call.wasAborted) {
       // After any other abort, a callback follows, or the application has itself moved the position or stopped reading.
       delivery.owned.isGoingBack ||= delivery.hasExpired && delivery.lease.state !== 'void'
@@ -82,41 +106,81 @@ export class Retries {
     // A handler may throw because the session may have expired, which is no fault of the record.
     delivery.checkSession()
     if (delivery.hasExpired) return true
-    const count = ++this.#countsOf(failed)[blame]
+    const failures = this.#failuresOf(delivery)
+    const count = ++getOrInsert(failures.counts, offset, () => ({ record: 0, transient: 0, environment: 0 }))[blame]
     // A failed transaction may still have been committed, so the group's offset is fetched before the record is redelivered.
     const mayBeProcessed = delivery.progress.group.isInDoubt && deadLetters !== undefined
-    if (blame === 'transient' || (count < attempts && !isUnrecoverable(error)) || mayBeProcessed) {
-      delivery.pauseMs = Math.max(delivery.pauseMs, backoffMs(count, { backoff, random: this.#client.ports.random }))
+    const isHalf = blame === 'record' && failures.splitOffsets.length > 0 && failed.records().length > 1
+    if (blame === 'transient' || (count < attempts && !isUnrecoverable(error) && !isHalf) || mayBeProcessed) {
+      this.#backOff(failed, count)
       return true
     }
     if (blame !== 'record' || deadLetters === undefined) throw error
-    await this.#sendToDeadLetterTopic(failed, deadLetters)
+    const records = failed.records()
+    if (records.length > 1) {
+      const ends = [records[(records.length >> 1) - 1]!.offset + 1, records.at(-1)!.offset + 1]
+      failures.splitOffsets = [...ends, ...failures.splitOffsets]
+      failures.counts.delete(offset)
+      // The halves follow at once, without waiting for the other partitions.
+      delivery.hasFailed = false
+      return true
+    }
+    for (const record of records) await this.#sendDeadLetter(failed, { record, deadLetters })
     call.markProcessed()
     return false
   }
 
-  #countsOf({ call, record }: FailedCall): Counts {
-    const { progress, generation, batch } = call.delivery
+  #failuresOf({ progress, generation }: Delivery): Failures {
     this.#failures ??= new WeakMap()
     let failures = this.#failures.get(progress)
-    if (failures?.generation !== generation) failures = { generation, counts: new Map() }
+    if (failures?.generation !== generation) failures = { generation, counts: new Map(), splitOffsets: [] }
     this.#failures.set(progress, failures)
-    const doneOffset = progress.doneOffset ?? 0
-    for (const offset of failures.counts.keys()) if (offset < doneOffset) failures.counts.delete(offset)
-    const offset = record?.offset ?? Math.max(doneOffset, batch.fromOffset)
-    return getOrInsert(failures.counts, offset, () => ({ record: 0, transient: 0, environment: 0 }))
+    for (const offset of failures.counts.keys()) if (offset < (progress.doneOffset ?? 0)) failures.counts.delete(offset)
+    return failures
   }
 
-  async #sendToDeadLetterTopic(
-    { call, error, record }: FailedCall,
-    { producer, topic }: DeadLetterOptions,
+  #backOff({ call: { delivery }, error, offset }: FailedCall, count: number): void {
+    const { events, ports } = this.#client
+    const { backoff = BACKOFF } = this.#options
+    delivery.pauseMs = Math.max(delivery.pauseMs, backoffMs(count, { backoff, random: ports.random }))
+    events.handlerRetries++
+    if (count < REPORTED_FAILURES_MIN) return
+    const where = `offset ${offset} of "${delivery.owned.topic}-${delivery.owned.partition}"`
+    this.#warn(
+      'OTTLA_RETRYING',
+      () =>
+        `the handler has failed ${count} times at ${where}, and the partition waits until a retry succeeds: ${errorText(error)}`,
+    )
+  }
+
+  async #sendDeadLetter(
+    { call, error }: FailedCall,
+    { record, deadLetters: { producer, topic } }: { record: ConsumerRecord; deadLetters: DeadLetterOptions },
   ): Promise<void> {
-    const { batch, progress } = call.delivery
-    const failure = { error, group: this.#group, isLogAppendTime: isLogAppendTime(batch.header.attributes) }
-    const records = record === null ? batch.startingAt(progress.doneOffset ?? 0).records() : [record]
-    const stored = records.map(async (one) => {
-      await producer.send(typeof topic === 'string' ? topic : topic(one, error), deadLetterOf(one, failure))
-    })
-    await Promise.all(stored)
+    const failure = {
+      error,
+      group: this.#group,
+      isLogAppendTime: isLogAppendTime(call.delivery.batch.header.attributes),
+    }
+    const name = typeof topic === 'string' ? topic : topic(record, error)
+    const what = `the record at offset ${record.offset} of "${record.topic}-${record.partition}"`
+    try {
+      await producer.send(name, deadLetterOf(record, failure))
+    } catch (cause) {
+      if (!isError(cause) || !(cause instanceof RecordTooLargeError || isTooLarge(cause))) throw cause
+      const message =
+        `Cannot store ${what} as a dead letter in "${name}": it is too large with the added headers; raise recordBytesMax of the ` +
+        `dead letters' producer and max.message.bytes of that topic, or seek past the record. Its handler failed with: ${errorText(error)}`
+      throw cause instanceof ProtocolError
+        ? new ProtocolError(cause.error, message, { cause })
+        : new RecordTooLargeError(message, { cause })
+    }
+    this.#client.events.deadLetters++
+    this.#warn('OTTLA_DEAD_LETTER', () => `${what} is now a dead letter in "${name}": ${errorText(error)}`)
+  }
+
+  #warn(code: string, message: () => string): void {
+    const { events, ports } = this.#client
+    events.warnOfGroup(code, { group: this.#group, nowMs: ports.clock.monotonicMs(), message })
   }
 }

@@ -39,6 +39,7 @@ export class SessionLease implements Renewals {
   #timer: Timer | null = null
   #checkedMs = 0
   #intervalMs = 0
+  #durationMs = 0
   /** When the last heartbeat was sent. */
   #sentMs = Number.NEGATIVE_INFINITY
   /** When the last confirmed heartbeat was sent. */
@@ -68,6 +69,11 @@ export class SessionLease implements Renewals {
   get hasRunOut(): boolean {
     if (this.#checkedMs < this.#endMs) return false
     return this.#sentMs >= this.#endMs || this.#checkedMs >= this.#endMs + (this.#sentMs - this.#confirmedMs)
+  }
+
+  /** For how long the last renewal has extended the lease, in ms. */
+  get durationMs(): number {
+    return this.#durationMs
   }
 
   /** The monotonic time at which the lease was last checked. */
@@ -128,6 +134,7 @@ export class SessionLease implements Renewals {
     if (endMs < this.#endMs) this.#cancelTimer()
     this.#endMs = endMs
     this.#confirmedMs = sentMs
+    this.#durationMs = endMs - sentMs
     this.#intervalMs = intervalMs
     this.#dueMs = sentMs + intervalMs
     if (!this.#isDue) this.#stalledMs = this.#activeTime.stalledMs
