@@ -1,4 +1,4 @@
-/** Tests that work which ends after the session's lease has run out does not count as processed, unless the application commits it. */
+/** Tests that work does not count once the application has seen that its session may have expired, unless it commits the work. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { eachSeed, IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'

@@ -118,7 +118,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
       assert.ok(begunMs.at(-1)! - begunMs[0]! < RECORD_COUNT * WORK_MS - WORK_MS / 2)
     }))
 
-  test(`${protocol}: a member whose session has survived an outage repeats only the record that was in progress`, () =>
+  test(`${protocol}: a member whose session has survived an outage repeats nothing that it has finished`, () =>
     runApplication(async (application) => {
       const { time, network } = application
       const { consumer, events } = await firstMember(application, protocol)
@@ -130,11 +130,10 @@ for (const protocol of ['classic', 'consumer'] as const) {
       await time.sleep(100)
       // Requests still arrive, so the session lasts until one timeout after the first unanswered heartbeat.
       network.cutOneWay('broker', 'process-0')
-      while (consumer.isAssignmentCurrent) await time.sleep(100)
-      const late = offsets.at(-1)!
+      await time.sleep(45_000)
       network.heal('broker', 'process-0')
       await time.sleep(RECORD_COUNT * WORK_MS)
-      const expected = [...Array(RECORD_COUNT).keys()].toSpliced(late, 0, late)
+      const expected = [...Array(RECORD_COUNT).keys()]
       assert.deepEqual([offsets, events], [expected, ['assigned']])
     }))
 }

@@ -165,6 +165,27 @@ test('does not deliver a record whose lock expired after a failed renewal', asyn
   await assert.rejects(settled(it.time, handled, 1_000), /enough/)
 })
 
+test('after a rejected renewal, only the record of a handler that has accessed its signal and not accepted is released', async () => {
+  await using it = await fixture()
+  const finished = deferred<void>()
+  const stop = new AbortController()
+  const handled = it.consumer.forEach(
+    async (record) => {
+      await finished.promise
+      if (record.offset > 0 && record.signal.aborted && record.offset === 2) record.accept()
+    },
+    { concurrency: 3, signal: stop.signal },
+  )
+  await it.time.run(LOCK_MS / 2)
+  await it.respond({ partition: 'INVALID_RECORD_STATE' })
+  stop.abort(new Error('enough'))
+  finished.resolve()
+  await assert.rejects(settled(it.time, handled, 1_000), /enough/)
+  await it.time.run(1_000)
+  assert.match(it.requestLog.join(' '), /0-0 accept.*1-1 release.*2-2 accept/)
+  await it.respond(null)
+})
+
 test('a member fetches from all assigned partitions, and requests one record per idle handler', async () => {
   await using it = await fixture()
   const requested: unknown[] = []

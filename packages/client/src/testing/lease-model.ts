@@ -48,8 +48,6 @@ async function handledAll(
 interface Pattern {
   readonly read: (program: Program) => Promise<void>
   readonly autoCommit?: false
-  /** A handler that returns at a revocation has processed its record, so this pattern needs a group without rebalances. */
-  readonly isAlone?: true
 }
 
 export const PATTERNS: Readonly<Record<string, Pattern>> = {
@@ -57,7 +55,6 @@ export const PATTERNS: Readonly<Record<string, Pattern>> = {
   'concurrent partitions return': { read: checkingHandler({ concurrency: 2 }) },
   'concurrent keys return': { read: checkingHandler({ concurrency: { partitions: 2, keys: 3 } }) },
   'forEach returns at its signal': {
-    isAlone: true,
     read: ({ consumer, prepare, handle }) =>
       consumer.forEach(async (record, { signal }) => {
         await prepare()
@@ -142,7 +139,7 @@ export class LeaseModel {
     const { time, open } = this.#application
     const admin = await open().admin()
     await admin.createTopics([{ name: 't', partitions: PARTITIONS.length }])
-    const hosts = this.#pattern.isAlone || this.#random.below(2) === 0 ? ['a'] : ['a', 'b']
+    const hosts = this.#random.below(2) === 0 ? ['a'] : ['a', 'b']
     for (const host of hosts) await this.#start(host, protocol)
     try {
       for (let round = 1; round <= FAULT_COUNT; round++) {

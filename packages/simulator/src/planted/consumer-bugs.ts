@@ -3,6 +3,8 @@ import type { PlantedBug } from './plant.ts'
 
 const GROUP = 'client/src/consumer/group'
 const focus = 'consumers'
+const ENDINGS = 'packages/client/src/consumer/endings.model.test.ts'
+const RULE = 'this.#isDisowned || accessedSignal?.aborted === true'
 
 export const CONSUMER_BUGS: readonly PlantedBug[] = [
   {
@@ -72,7 +74,31 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
     name: 'late-work-counts',
     focus: 'packages/client/src/consumer/late-work.test.ts',
     what: 'A handler that returns early because its session may have expired has its record committed',
-    edits: [{ file: `${GROUP}/delivery.ts`, from: 'if (!this.hasExpired ||', to: 'if (true ||' }],
+    edits: [{ file: `${GROUP}/delivery.ts`, from: RULE, to: 'false' }],
+  },
+  {
+    name: 'returned-work-always-counts',
+    focus: ENDINGS,
+    what: 'A handler that obeys its signal by returning has its record committed, as in 0.6.0',
+    edits: [{ file: `${GROUP}/delivery.ts`, from: RULE, to: 'false' }],
+  },
+  {
+    name: 'only-the-lease-decides',
+    focus: ENDINGS,
+    what: "Work counts unless the session's lease has run out, whatever the handler has seen, as in 0.7.0",
+    edits: [{ file: `${GROUP}/delivery.ts`, from: RULE, to: 'this.hasExpired' }],
+  },
+  {
+    name: 'finished-work-is-repeated',
+    focus: ENDINGS,
+    what: 'A handler that was never told to stop gets its record again after an outage',
+    edits: [{ file: `${GROUP}/delivery.ts`, from: RULE, to: `this.hasExpired || ${RULE}` }],
+  },
+  {
+    name: 'goes-back-unannounced',
+    focus: ENDINGS,
+    what: 'A member repeats abandoned work without calling onAssigned',
+    edits: [{ file: `${GROUP}/deliveries.ts`, from: 'owned.isGoingBack = true', to: '' }],
   },
   {
     name: 'keys-ignore-interrupt',
@@ -81,7 +107,7 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: `${GROUP}/keyed-handling.ts`,
-        from: 'this.#delivery.isOpen',
+        from: 'this.#delivery.admitsClaimed',
         to: "this.#delivery.lease.state !== 'void' && !this.#delivery.progress.isPaused",
       },
     ],

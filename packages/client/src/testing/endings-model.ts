@@ -1,0 +1,299 @@
+/**
+ * A model of the tables in docs/reference/consumer-cases.md: a way of consuming, an ending that begins during a seeded step, and what the
+ * application does about it. It judges only by what the application sees:
+ *
+ * - Every committed record has been handled, and in the end every record is committed.
+ * - A handled record comes again only for one of the stated causes, and only after that was announced.
+ */
+import assert from 'node:assert/strict'
+import { deferred, type Random, seededRandom } from '@ottla/base'
+import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
+import type { HandlerContext } from '../consumer/group/handler-call.ts'
+import type { GroupPartition } from '../consumer/group/membership.ts'
+import type { GroupConsumer } from '../consumer/group-consumer.ts'
+import type { Kafka } from '../kafka.ts'
+import type { Application } from './queue-fixture.ts'
+
+const PARTITIONS = [0, 1]
+const RECORD_COUNT = 8
+const SESSION_MS = 45_000
+
+const LOOPS = ['records', 'batches', 'small batches'] as const
+const HANDLERS = ['forEach', 'partitions', 'keys', 'forEachBatch', 'small forEachBatch'] as const
+const LOOP_CONDUCTS = ['ignores', 'checks', 'checks and commits'] as const
+const SIGNAL_CONDUCTS = ['returns', 'catches', 'throws', 'finishes anyway', 'finishes and commits'] as const
+
+/** How long the step that begins each ending goes on, in ms. */
+const STEP_MS = {
+  pause: 1_000,
+  close: 1_000,
+  'drained close': 8_000,
+  'overdue close': 8_000,
+  stop: 1_000,
+  'drained stop': 1_000,
+  'error of another handler': 2_000,
+  revocation: 12_000,
+  'drained revocation': 12_000,
+  outage: SESSION_MS - 200,
+  'lost session': SESSION_MS + 12_000,
+  'processing timeout': 15_000,
+  seek: 1_000,
+}
+export const ENDINGS = Object.keys(STEP_MS) as (keyof typeof STEP_MS)[]
+
+export interface Cell {
+  readonly way: (typeof LOOPS | typeof HANDLERS)[number]
+  readonly conduct: (typeof LOOP_CONDUCTS | typeof SIGNAL_CONDUCTS)[number]
+  readonly ending: keyof typeof STEP_MS
+}
+
+export function cellsOf(ending: Cell['ending']): Cell[] {
+  const all: Cell[] = [
+    ...HANDLERS.flatMap((way) => [...LOOP_CONDUCTS, ...SIGNAL_CONDUCTS].map((conduct) => ({ way, conduct, ending }))),
+    ...LOOPS.flatMap((way) => LOOP_CONDUCTS.map((conduct) => ({ way, conduct, ending }))),
+  ]
+  return ending === 'error of another handler' ? all.filter(({ way }) => way === 'partitions' || way === 'keys') : all
+}
+
+interface Member {
+  readonly host: string
+  readonly kafka: Kafka
+  readonly consumer: GroupConsumer
+  /** The records of the calls in progress. */
+  readonly running: Set<readonly ConsumerRecord[]>
+  stop: AbortController
+  isClosed: boolean
+}
+
+/** What the application knows of a record since its last delivery. */
+interface Known {
+  isHandled: boolean
+  /** Why the record may come again. */
+  cause: string | null
+  isAnnounced: boolean
+}
+
+export class EndingsModel {
+  readonly #application: Application
+  readonly #cell: Cell
+  readonly #random: Random
+  /** The name of the topic and of the group. */
+  readonly #name: string
+  readonly #protocol: 'classic' | 'consumer'
+  readonly #hasCallback: boolean
+  readonly #known = PARTITIONS.map(() => new Map<number, Known>())
+  readonly #everHandled = new Set<string>()
+  readonly #members: Member[] = []
+  readonly #wrong: string[] = []
+  #stepsLeft: number
+  readonly #begun = deferred<{ member: Member; record: ConsumerRecord }>()
+  #failsOnce = false
+
+  constructor(application: Application, { seed, ...cell }: Cell & { seed: number }) {
+    this.#application = application
+    this.#cell = cell
+    this.#name = `${cell.way}.${cell.conduct}`.replaceAll(' ', '-')
+    this.#random = seededRandom(`${this.#name} ${cell.ending} ${seed}`)
+    this.#protocol = this.#random.below(2) === 0 ? 'classic' : 'consumer'
+    this.#hasCallback = this.#random.below(4) > 0
+    this.#stepsLeft = this.#random.below(RECORD_COUNT + 2)
+  }
+
+  async run(): Promise<void> {
+    const { time, open } = this.#application
+    await using kafka = open()
+    const admin = await kafka.admin()
+    await admin.createTopics([{ name: this.#name, partitions: PARTITIONS.length }])
+    const producer = await kafka.producer()
+    for (const partition of [...PARTITIONS, ...PARTITIONS]) {
+      const record = () => ({ partition, key: `${this.#random.below(3)}`, value: '' })
+      await producer.sendBatch(this.#name, Array.from({ length: RECORD_COUNT / 2 }, record))
+    }
+    await this.#start()
+    try {
+      const { member, record } = await this.#begun.promise
+      await time.sleep(50)
+      await this.#end(member, record)
+      for (let count = 0; count < PARTITIONS.length * RECORD_COUNT; ) {
+        await time.sleep(4_000)
+        const rows = await admin.listGroupOffsets(this.#name)
+        const committed = rows.flatMap(({ partition, offset }) =>
+          Array.from({ length: offset }, (_, at) => `${partition}:${at}`),
+        )
+        for (const record of committed)
+          if (!this.#everHandled.has(record)) this.#wrong.push(`${record} is committed, but not handled`)
+        assert.ok(
+          this.#wrong.length === 0,
+          `${JSON.stringify(this.#cell)}, ${this.#protocol}: ${this.#wrong.join('; ')}`,
+        )
+        count = committed.length
+      }
+    } finally {
+      await Promise.all(this.#members.map((member) => this.#close(member)))
+    }
+  }
+
+  async #start(): Promise<void> {
+    const { time, network, open } = this.#application
+    const { way, ending } = this.#cell
+    const host = `${this.#name}.${this.#members.length}`
+    const kafka = open({
+      ports: { network: network.join(host), clock: time, timers: time, random: seededRandom(host) },
+    })
+    const onAssigned = (some: readonly GroupPartition[]): void =>
+      this.#note(this.#recordsOf(some), { isAnnounced: true })
+    const consumer = await kafka.consumer({
+      group: this.#name,
+      topics: [this.#name],
+      from: 'beginning',
+      protocol: this.#protocol,
+      // With the classic protocol, a rebalance then revokes every partition.
+      assignors: ['range'],
+      fetchWaitMs: 4_000,
+      ...(way.startsWith('small') && { batchRecordsMax: 3 }),
+      ...(ending.startsWith('drained') && { drainTimeoutMs: 20_000 }),
+      ...(ending === 'processing timeout' && { processingTimeoutMs: 10_000 }),
+      ...(this.#hasCallback && { onAssigned }),
+      onRevoked: (some) => this.#onRevoked(some),
+      onLost: (some) => {
+        if (!['lost session', 'processing timeout', 'overdue close'].includes(ending))
+          this.#wrong.push('a partition is lost')
+        this.#note(this.#recordsOf(some), { cause: 'lost' })
+      },
+    })
+    const member: Member = { host, kafka, consumer, running: new Set(), stop: new AbortController(), isClosed: false }
+    this.#members.push(member)
+    void (async () => {
+      for (; !member.isClosed; member.stop = new AbortController())
+        await this.#read(member).catch(() => time.sleep(100))
+    })()
+  }
+
+  /** One offset cannot express the records that were processed after an unprocessed one. A drain leaves no such gap. */
+  #onRevoked(some: readonly GroupPartition[]): void {
+    if (this.#cell.way !== 'keys' || this.#cell.ending.startsWith('drained')) return
+    for (const { partition } of some) {
+      const known = this.#known[partition]!
+      let gap = 0
+      while (known.get(gap)?.isHandled === true && known.get(gap)!.cause === null) gap++
+      for (const [offset, one] of known) if (offset > gap) one.cause = 'after a gap'
+    }
+  }
+
+  async #read(member: Member): Promise<void> {
+    const { consumer } = member
+    const { signal } = member.stop
+    const { way } = this.#cell
+    if (way === 'records')
+      for await (const record of consumer.records({ signal })) await this.#call(member, { records: [record] })
+    else if (way.endsWith('batches'))
+      for await (const batch of consumer.batches({ signal })) await this.#call(member, { records: batch.records() })
+    else if (way.endsWith('forEachBatch'))
+      await consumer.forEachBatch((batch, context) => this.#call(member, { records: batch.records(), context }), {
+        signal,
+      })
+    else {
+      const concurrency = way === 'keys' ? { partitions: 2, keys: 4 } : way === 'partitions' ? 2 : 1
+      await consumer.forEach(async (record, context) => await this.#call(member, { records: [record], context }), {
+        signal,
+        concurrency,
+      })
+    }
+  }
+
+  async #call(
+    member: Member,
+    { records, context }: { records: readonly ConsumerRecord[]; context?: HandlerContext },
+  ): Promise<void> {
+    const { conduct, ending } = this.#cell
+    const known = records.map((record) => this.#delivered(record))
+    if (this.#failsOnce) {
+      this.#failsOnce = false
+      throw new Error('The handler fails')
+    }
+    const signal = SIGNAL_CONDUCTS.some((one) => one === conduct) ? context!.signal : null
+    member.running.add(records)
+    try {
+      for (const [index, record] of records.entries()) {
+        await this.#application.time.sleep(
+          this.#stepMs(member, record),
+          conduct === 'catches' ? { signal: signal! } : {},
+        )
+        if (conduct === 'throws') signal!.throwIfAborted()
+        if (conduct === 'returns' && signal!.aborted) return
+        if (conduct.startsWith('checks') && !this.#isCurrent(member) && conduct === 'checks') return
+        known[index]!.isHandled = true
+        this.#everHandled.add(`${record.partition}:${record.offset}`)
+      }
+      if (conduct.endsWith('commits')) await (context ?? member.consumer).commit().catch(() => {})
+    } catch (error) {
+      if (conduct === 'catches') return
+      if (ending !== 'outage') for (const one of known) one.isAnnounced = true
+      throw error
+    } finally {
+      member.running.delete(records)
+      if (signal?.aborted && ending.startsWith('drained')) this.#wrong.push('a signal has aborted during a drain')
+      if (signal?.aborted && !conduct.endsWith('commits')) for (const one of known) one.cause = 'aborted'
+    }
+  }
+
+  #isCurrent({ consumer, running }: Member): boolean {
+    if (consumer.isAssignmentCurrent) return true
+    if (this.#cell.conduct === 'checks') this.#note([...running].flat(), { cause: 'not current' })
+    return false
+  }
+
+  #delivered({ partition, offset }: ConsumerRecord): Known {
+    const before = this.#known[partition]!.get(offset)
+    if (before?.isHandled && before.cause === null)
+      this.#wrong.push(`${partition}:${offset} comes again without a cause`)
+    if (before?.isHandled && this.#hasCallback && !before.isAnnounced)
+      this.#wrong.push(`${partition}:${offset} comes again unannounced (${before.cause})`)
+    const known = { isHandled: false, cause: null, isAnnounced: false }
+    this.#known[partition]!.set(offset, known)
+    return known
+  }
+
+  /** Returns the duration of the record's slow step, and begins the ending during one of these steps. */
+  #stepMs(member: Member, record: ConsumerRecord): number {
+    if (this.#stepsLeft-- !== 0) return 100 + this.#random.below(200)
+    this.#begun.resolve({ member, record })
+    return STEP_MS[this.#cell.ending]
+  }
+
+  async #end(member: Member, record: ConsumerRecord): Promise<void> {
+    const { ending } = this.#cell
+    const { time, network } = this.#application
+    if (ending.endsWith('close')) await this.#close(member)
+    if (ending.endsWith('close') || ending.endsWith('revocation')) await this.#start()
+    if (ending.endsWith('stop')) member.stop.abort()
+    this.#failsOnce = ending === 'error of another handler'
+    if (ending === 'pause') member.consumer.pause()
+    if (ending === 'outage') network.cutOneWay('broker', member.host)
+    if (ending === 'lost session') network.cut('broker', member.host)
+    if (ending === 'seek') {
+      this.#note(this.#recordsOf([record]), { cause: 'seek', isAnnounced: true })
+      await member.consumer.seek(0, [record])
+    }
+    await time.sleep(ending === 'lost session' ? SESSION_MS + 6_000 + this.#random.below(12_000) : STEP_MS[ending])
+    network.heal('broker', member.host)
+    member.consumer.resume()
+  }
+
+  async #close(member: Member): Promise<void> {
+    member.isClosed = true
+    if (LOOPS.some((way) => way === this.#cell.way))
+      this.#note([...member.running].flat(), { cause: 'closed in a loop' })
+    await member.kafka.close()
+  }
+
+  #recordsOf(some: readonly GroupPartition[]): { partition: number; offset: number }[] {
+    return some.flatMap(({ partition }) =>
+      Array.from(this.#known[partition]!.keys(), (offset) => ({ partition, offset })),
+    )
+  }
+
+  #note(records: readonly { partition: number; offset: number }[], facts: Partial<Known>): void {
+    for (const { partition, offset } of records) Object.assign(this.#known[partition]!.get(offset)!, facts)
+  }
+}
