@@ -428,6 +428,18 @@ function addGroup(program: Command, run: Runner): void {
     .action((name, options) =>
       run(async (context) => (await import('./commands/group-offsets.ts')).deleteOffsets(context, name, options)),
     )
+  brokerCommand(
+    group,
+    'replay-dead-letters <group>',
+    "send a group's dead letters back to the partitions that they came from",
+  )
+    .requiredOption('-t, --topic <topic>', 'the dead-letter topic')
+    .option('-n, --count <count>', 'maximum number of dead letters to replay', wholeUpTo(Number.MAX_SAFE_INTEGER, 1))
+    .option('--dry-run', 'show what would be replayed, and send nothing')
+    .option('--json', 'print JSON')
+    .action((name, options) =>
+      run(async (context) => (await import('./commands/group-replay.ts')).replayDeadLetters(context, name, options)),
+    )
   brokerCommand(group, 'delete <group...>', 'delete groups without members, and their committed offsets')
     .option('--dry-run', 'show what would be deleted, and delete nothing')
     .action((groups, options) => run(async (context) => (await load()).remove(context, groups, options)))

@@ -74,6 +74,7 @@ const LOOKS: Readonly<Record<string, readonly string[]>> = {
   'group reset-offsets': ['billing --topic orders --to beginning'],
   'group export-offsets': ['billing'],
   'group delete-offsets': ['billing --topic orders --dry-run'],
+  'group replay-dead-letters': ['billing --topic orders --dry-run'],
   'group delete': ['billing --dry-run'],
   'queue describe': ['orders'],
   'queue dead': ['! orders'],

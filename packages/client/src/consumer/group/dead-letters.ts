@@ -57,6 +57,28 @@ export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppend
   return { key, value, headers }
 }
 
+/** The record from which a dead letter was made, with its topic and the group that failed on it. */
+export interface OriginalRecord {
+  readonly group: string
+  readonly topic: string
+  readonly record: ProducerRecord & { readonly partition: number }
+}
+
+/** Removes the headers that the latest `deadLetterOf` has added. Returns null if the record lacks a valid origin. */
+export function originalOf({ key, value, headers }: ConsumerRecord): OriginalRecord | null {
+  const latest = new Map(headers.filter((one) => one.key.startsWith(PREFIX)).map((one) => [one.key, one]))
+  const [group, topic, partition] = ['consumer-group', 'topic', 'partition'].map(
+    (name) => latest.get(`${PREFIX}original-${name}`)?.value,
+  )
+  if (group == null || topic == null || partition?.length !== 4) return null
+  const own = headers.filter((one) => latest.get(one.key) !== one)
+  return {
+    group: String(group),
+    topic: String(topic),
+    record: { partition: partition.readInt32BE(), key, value, headers: own },
+  }
+}
+
 /** Describes an error for the dead-letter headers. The error's name is used where Spring writes the Java class name. */
 export function described(error: unknown): Record<string, unknown> {
   if (!isError(error)) return { fqcn: typeof error, message: messageOf(error) }

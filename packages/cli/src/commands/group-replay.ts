@@ -1,0 +1,152 @@
+/**
+ * Implements `ottla group replay-dead-letters`. One transaction sends the records and commits the position in the dead-letter topic, so an
+ * interrupted or repeated command continues after the last replayed record. Nothing is deleted, because groups may share the topic.
+ */
+import type { Client } from '@ottla/client'
+import { describeTopics, listOffsets } from '@ottla/client/admin'
+import { AssignedConsumer, type ConsumerRecord, type OriginalRecord, originalOf } from '@ottla/client/consumer'
+import { Producer, sizeOf } from '@ottla/client/producer'
+import { type BrokerOptions, type CommandContext, print } from '../context.ts'
+import { committedOffsets } from '../coordinators.ts'
+import { NotFoundError } from '../exit-codes.ts'
+import { countOf, json, table } from '../output.ts'
+
+type Options = BrokerOptions & {
+  readonly topic: string
+  readonly count?: number
+  readonly dryRun?: boolean
+  readonly json?: boolean
+}
+
+/** The limits of one transaction. */
+const LETTERS_MAX = 1_000
+const BYTES_MAX = 8 * 1024 * 1024
+/** High enough that only the topics' own size limits apply. */
+const RECORD_BYTES_MAX = 100 * 1024 * 1024
+
+export async function replayDeadLetters(context: CommandContext, group: string, options: Options): Promise<void> {
+  await using client = await context.openClient(options.bootstrap)
+  await using replay = new Replay(client, { ...options, group, signal: context.signal })
+  await replay.run()
+  const { replayed, skipped } = replay
+  const partitions = [...replay.targets.values()].sort(
+    (a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition,
+  )
+  if (options.json === true) return await print(context, json({ replayed, skipped, partitions }))
+  const rows = partitions.map(({ topic, partition, count }) => [topic, partition, count])
+  if (rows.length > 0) await print(context, table(['TOPIC', 'PARTITION', 'RECORDS'], rows))
+  await print(
+    context,
+    `${options.dryRun === true ? 'Would replay' : 'Replayed'} ${countOf(replayed, 'dead letter')} of ${group}\n`,
+  )
+  if (skipped > 0)
+    await print(context, `Skipped ${countOf(skipped, 'record')} (of another group, or without an origin)\n`)
+}
+
+type ReplayOptions = Options & { readonly group: string; readonly signal: AbortSignal }
+
+class Replay {
+  replayed = 0
+  skipped = 0
+  readonly targets = new Map<string, { readonly topic: string; readonly partition: number; count: number }>()
+  readonly #client: Client
+  readonly #options: ReplayOptions
+  /** The group whose offsets record the progress. Also the transactional id. */
+  readonly #id: string
+  /** Null in a dry run. */
+  readonly #producer: Producer | null
+
+  constructor(client: Client, options: ReplayOptions) {
+    this.#client = client
+    this.#options = options
+    this.#id = `${options.group}.replay-dead-letters`
+    const settings = { transactionalId: this.#id, autoCreateTopics: false, recordBytesMax: RECORD_BYTES_MAX }
+    this.#producer = options.dryRun === true ? null : new Producer(client, settings)
+  }
+
+  async run(): Promise<void> {
+    const { topic, signal } = this.#options
+    const { error, partitions } = (await describeTopics(this.#client, [topic], { signal }))[0]!
+    if (error !== null) throw error
+    // The transaction fences an earlier command, which could otherwise commit after the offsets were read.
+    const readProgress = () => committedOffsets(this.#client, this.#id, signal)
+    const progress = await (this.#producer?.transaction(readProgress) ?? readProgress())
+    const offsetsAt = (at: 'beginning' | 'end') =>
+      listOffsets(
+        this.#client,
+        partitions.map(({ partition }) => ({ topic, partition, at })),
+        { isolation: 'read_committed', signal },
+      )
+    // The ends are fixed first, because a replayed record may become a dead letter again at once.
+    const [beginnings, ends] = await Promise.all([offsetsAt('beginning'), offsetsAt('end')])
+    for (const [index, { partition }] of partitions.entries()) {
+      const done = progress.find((row) => row.topic === topic && row.partition === partition)?.offset ?? 0
+      const range = { topic, partition, from: Math.max(done, beginnings[index]!.offset), until: ends[index]!.offset }
+      if (range.from < range.until && this.replayed !== this.#options.count) await this.#replayRange(range)
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#producer?.close()
+  }
+
+  async #replayRange(range: { topic: string; partition: number; from: number; until: number }): Promise<void> {
+    const { group, count, signal } = this.#options
+    await using reader = await AssignedConsumer.open(
+      this.#client,
+      { assignments: [range], isolation: 'read_committed' },
+      { signal },
+    )
+    const pending: OriginalRecord[] = []
+    let bytes = 0
+    let offset = range.from
+    const flush = async (): Promise<void> => {
+      const originals = pending.splice(0)
+      bytes = 0
+      if (originals.length === 0) return
+      await this.#producer?.transaction(async (transaction) => {
+        for (const { topic, record } of originals) void transaction.send(topic, record)
+        await transaction.sendOffsets({
+          group: this.#id,
+          offsets: [{ topic: range.topic, partition: range.partition, offset }],
+        })
+      })
+    }
+    for await (const letter of reader.records({ signal })) {
+      const original = originalOf(letter)
+      if (original?.group !== group) this.skipped++
+      else if (await this.#countIfTargetExists(original)) {
+        pending.push(original)
+        bytes += sizeOf(original.record)
+      } else {
+        await flush()
+        throw this.#missingTarget(letter, original)
+      }
+      offset = letter.offset + 1
+      if (this.replayed === count) break
+      if (pending.length >= LETTERS_MAX || bytes >= BYTES_MAX) await flush()
+    }
+    await flush()
+  }
+
+  async #countIfTargetExists({ topic, record: { partition } }: OriginalRecord): Promise<boolean> {
+    const key = `${topic} ${partition}`
+    if (!this.targets.has(key)) {
+      const { error, partitions } = (await describeTopics(this.#client, [topic], { signal: this.#options.signal }))[0]!
+      if (error !== null && error.error !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
+      if (!partitions.some((one) => one.partition === partition)) return false
+      this.targets.set(key, { topic, partition, count: 0 })
+    }
+    this.targets.get(key)!.count++
+    this.replayed++
+    return true
+  }
+
+  #missingTarget({ topic, partition, offset }: ConsumerRecord, original: OriginalRecord): Error {
+    return new NotFoundError(
+      `Cannot replay the dead letter at offset ${offset} of "${topic}-${partition}", after ${countOf(this.replayed, 'other')}: ` +
+        `"${original.topic}-${original.record.partition}" does not exist. Create it, or skip the dead letter with: ` +
+        `ottla group reset-offsets ${this.#id} --topic ${topic}:${partition} --to ${offset + 1} --execute`,
+    )
+  }
+}
