@@ -4,11 +4,14 @@
  */
 import { createRequire } from 'node:module'
 import { fs } from './node-modules.ts'
+import { recognizeAcrossCopies } from './package-copies.ts'
 
 /** Thrown if a module is unavailable on this platform or in this installation. */
 export class MissingModuleError extends Error {
   override readonly name = 'MissingModuleError'
 }
+
+recognizeAcrossCopies({ MissingModuleError })
 
 /** Loads a module on first use. A failed load is not retried. */
 export class LazyModule<T> {

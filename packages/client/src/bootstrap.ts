@@ -1,9 +1,12 @@
 /** Parses and formats lists of broker addresses: comma-separated `host:port`, with IPv6 hosts in brackets. */
+import { recognizeAcrossCopies } from '@ottla/base'
 
 /** The string is not a valid list of broker addresses. */
 export class AddressError extends Error {
   override name = 'AddressError'
 }
+
+recognizeAcrossCopies({ AddressError })
 
 export interface Address {
   readonly host: string

@@ -2,6 +2,8 @@
  * Client-side errors. An error code returned by a broker is a ProtocolError of the protocol package. Each message says what was attempted,
  * why it failed and, if known, what to do.
  */
+
+import { recognizeAcrossCopies } from '@ottla/base'
 import { ProtocolError } from '@ottla/protocol'
 
 /**
@@ -173,6 +175,25 @@ export class SchemaRegistryError extends Error {
     return this.code === 'away' || this.code === 'failing'
   }
 }
+
+recognizeAcrossCopies({
+  ConnectionClosedError,
+  AuthenticationError,
+  RequestTimeoutError,
+  UnsupportedVersionError,
+  BrokenProtocolError,
+  CorruptBatchError,
+  BrokersUnreachableError,
+  OverloadError,
+  RecordTooLargeError,
+  DeliveryTimeoutError,
+  ProducerFencedError,
+  ProcessingTimeoutError,
+  UnrecoverableError,
+  JobFailedError,
+  DisposedError,
+  SchemaRegistryError,
+})
 
 function isMissingTopic(error: unknown): boolean {
   return error instanceof ProtocolError && ['UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_ID'].includes(error.error)

@@ -3,7 +3,7 @@
  * failure is returned as a result, and never stops a consumer.
  */
 
-import { errorMessageOf } from '@ottla/base'
+import { errorMessageOf, recognizeAcrossCopies } from '@ottla/base'
 import type { RecordBytes } from '@ottla/protocol/records'
 import type { WaitOptions } from './abort.ts'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
@@ -45,6 +45,8 @@ export class DecodingError extends Error {
     this.name = 'DecodingError'
   }
 }
+
+recognizeAcrossCopies({ DecodingError })
 
 /** A Format or an AsyncFormat. For an AsyncFormat, `Out` is a promise. */
 interface AnyFormat<In, Out> {

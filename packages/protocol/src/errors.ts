@@ -2,6 +2,7 @@
  * The errors of Kafka's protocol. Each has a code, a flag for whether it is retriable, and a default message. Ottla's source code uses the
  * names. The numeric codes occur only in protocol messages.
  */
+import { recognizeAcrossCopies } from '@ottla/base'
 
 type Row = { readonly code: number; readonly retriable: boolean; readonly message: string }
 
@@ -241,6 +242,8 @@ export class ProtocolError extends Error {
     return isRetriable(this.error)
   }
 }
+
+recognizeAcrossCopies({ ProtocolError })
 
 /**
  * Creates an error without a stack trace, for constants that are created at module load and returned often. Capturing a stack trace takes

@@ -6,6 +6,8 @@
  * buffer in advance with `readInto`. A write takes a list of parts, which are sent together. The caller must not modify or reuse the parts
  * until `written` is called.
  */
+
+import { recognizeAcrossCopies } from '../package-copies.ts'
 import type { Clock } from '../time/clock.ts'
 import type { Timers } from '../time/timers.ts'
 import type { ClientTls, ServerTls } from './tls/tls-settings.ts'
@@ -115,6 +117,8 @@ export class NetworkError extends Error {
     this.code = code
   }
 }
+
+recognizeAcrossCopies({ NetworkError })
 
 /** Indicates that TLS negotiation failed or that one side rejected the other's certificate. This error is not retriable. */
 export class HandshakeError extends NetworkError {

@@ -1,5 +1,5 @@
 /** Converts the errors of Ottla's client to those of kafkajs, and checks arguments. */
-import { MissingModuleError } from '@ottla/base'
+import { isOfOtherCopy, MissingModuleError } from '@ottla/base'
 import { HandshakeError, NetworkError } from '@ottla/base/network'
 import { AddressError } from '@ottla/client'
 import * as client from '@ottla/client/errors'
@@ -33,6 +33,8 @@ export function protocolError({ error, code, retriable, message }: ProtocolError
 
 /** Returns the kafkajs error for an error of the client. Any other value, such as an error of the application, is returned unchanged. */
 export function mappedError(error: unknown): unknown {
+  // An application may also use the package `ottla`, whose errors kafkajs would treat as the application's.
+  if (isOfOtherCopy(error)) return error
   if (error instanceof ProtocolError) return protocolError(error)
   if (error instanceof client.ProducerFencedError)
     return protocolError(new ProtocolError('INVALID_PRODUCER_EPOCH', error.message))

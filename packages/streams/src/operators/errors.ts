@@ -1,7 +1,7 @@
 /** Describes the failures of operators, and names the record that caused them. */
 
 import { inspect } from 'node:util'
-import { isError } from '@ottla/base'
+import { isError, recognizeAcrossCopies } from '@ottla/base'
 import { SchemaRegistryError } from '@ottla/client/errors'
 
 const SHOWN_KEY_LENGTH_MAX = 200
@@ -47,6 +47,8 @@ export class ProcessingError extends Error {
     this.key = key
   }
 }
+
+recognizeAcrossCopies({ ProcessingError })
 
 /** Marks an error that valid records cause. Its remedy replaces the advice to consume `failed()`, which would lose them. */
 export function withRemedy(error: Error, remedy: string): Error {

@@ -1,7 +1,7 @@
 /** The error that the runtime raises when an instance cannot start or cannot continue. */
 
 import { inspect } from 'node:util'
-import { isError } from '@ottla/base'
+import { isError, recognizeAcrossCopies } from '@ottla/base'
 
 /**
  * - `missing-topic`: a source or sink topic does not exist.
@@ -35,6 +35,8 @@ export class StreamsError extends Error {
     this.code = code
   }
 }
+
+recognizeAcrossCopies({ StreamsError })
 
 export function asError(error: unknown): Error {
   return isError(error) ? error : new Error(`${inspect(error)} was thrown`, { cause: error })
