@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { eachSeed, IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
 import { LeaseModel, PATTERNS } from '../testing/lease-model.ts'
 import { type Application, runApplication } from '../testing/queue-fixture.ts'
+import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
 const QUICK_PATTERNS = ['concurrent keys return', 'forEachBatch returns', 'records breaks, and reads again']
@@ -101,4 +102,41 @@ for (const size of [1, 3]) {
       assert.equal((await application.records('out')).map(({ value }) => `${value}`).join(' '), '0 1 2')
       assert.match(errors.join(), size === 1 ? /^$/ : /^[^,]*session may have expired while it processed "t-0"/)
     }))
+}
+
+for (const way of ['a loop', 'a handler', 'concurrent handlers']) {
+  for (const isLost of [false, true]) {
+    test(`an application that stores its offsets applies each record once: ${way}, and a session that ${isLost ? 'expires' : 'survives'}`, () =>
+      runApplication(async ({ open, time, network }) => {
+        const kafka = open()
+        await (await kafka.admin()).createTopics([{ name: 't', partitions: 2 }])
+        for (const partition of [0, 0, 0, 1, 1, 1]) await kafka.send('t', { partition, value: 'v' })
+        const applied: number[][] = [[], []]
+        const consumer: GroupConsumer = await kafka.consumer({
+          group: 'g',
+          topics: ['t'],
+          autoCommit: false,
+          async onAssigned(some) {
+            for (const one of some) await consumer.seek((applied[one.partition]!.at(-1) ?? -1) + 1, [one])
+          },
+        })
+        let hasFailed = false
+        const handle = async ({ partition, offset }: { partition: number; offset: number }): Promise<void> => {
+          if (offset === 1 && !hasFailed) {
+            hasFailed = true
+            network.cutOneWay('broker', 'process-0')
+            while (consumer.isAssignmentCurrent) await time.sleep(100)
+            if (isLost) await time.sleep(15_000)
+            network.heal('broker', 'process-0')
+            await time.sleep(20_000)
+            await consumer.ready()
+          }
+          applied[partition]!.push(offset)
+        }
+        void time.sleep(100_000).then(() => consumer.leave())
+        if (way === 'a loop') for await (const record of consumer.records()) await handle(record)
+        else await consumer.forEach(handle, { concurrency: way === 'a handler' ? 1 : 2 })
+        assert.deepEqual(applied.map(String), ['0,1,2', '0,1,2'])
+      }))
+  }
 }

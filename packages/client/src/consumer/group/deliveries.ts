@@ -2,7 +2,7 @@
  * Tracks the batches that the application is processing, at most one per partition. A batch is taken from the fetcher and leased in one
  * synchronous step. Records that the application does not finish are redelivered.
  */
-import { assert } from '@ottla/base'
+import { assert, Notifier } from '@ottla/base'
 import { AsyncValue } from '@ottla/base/call-scope'
 import { pause, type Timers } from '@ottla/base/time'
 import type { Client } from '../../client.ts'
@@ -71,6 +71,7 @@ export class Deliveries {
   readonly #partitions: OwnedPartitions
   readonly #session: SessionLease
   readonly #current = new Set<Delivery>()
+  readonly #deliveryEnded = new Notifier()
   readonly #timers: Timers
   /** Tracks the application's processing time while no reader is active. */
   #workOutsideReader = new Work()
@@ -132,6 +133,11 @@ export class Deliveries {
   /** The partitions that a handler or a loop is processing. */
   get inProgress(): OwnedPartition[] {
     return Array.from(this.#current, ({ owned }) => owned)
+  }
+
+  /** The deliveries that are still in progress although their partitions were lost. */
+  get lost(): Delivery[] {
+    return [...this.#current].filter(({ progress }) => progress.isLost)
   }
 
   /** Partitions with records that the application may still commit. */
@@ -214,6 +220,7 @@ export class Deliveries {
     const { owned, batch, isExhausted } = delivery
     delivery.end()
     this.#current.delete(delivery)
+    this.#deliveryEnded.notifyAll()
     if (delivery.hasFailed && !isExhausted && delivery.pauseMs === 0) this.#failed = owned
     if (!isExhausted && !this.#reader.callsHandlers) {
       delivery.exitLoop()
@@ -257,7 +264,9 @@ export class Deliveries {
 
   /** Returns what the partition's next delivery must wait for, or null. */
   #waitBefore(owned: OwnedPartition): Promise<unknown> | null {
-    if (owned.isGoingBack && this.#options.reassign !== null) return this.#options.reassign(owned)
+    const { reassign } = this.#options
+    if (owned.lostWork?.hasEnded === false) return this.#deliveryEnded.wait()
+    if (reassign !== null && (owned.isGoingBack || owned.lostWork !== null)) return reassign(owned)
     if (owned.progress.needsLookup) return this.#partitions.resolve(owned)
     if (owned !== this.#failed) return null
     this.#failed = null

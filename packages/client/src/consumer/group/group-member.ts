@@ -310,7 +310,13 @@ export class GroupMember implements CallHost {
     if (this.#leaving !== null) return
     const added = this.partitions.add(partitions)
     this.#emit('assigned', partitions)
+    const { lost } = this.deliveries
     await this.#callbacks.call(this.#options.onAssigned, () => partitions)
+    // Lost work may store its offset after the callback has read it. The callback cannot wait for that work, which may await `ready`.
+    for (const delivery of lost) {
+      const owned = this.partitions.get(delivery.owned)
+      if (owned !== undefined && owned.latestSeek !== null && added.includes(owned)) owned.lostWork = delivery
+    }
     void this.partitions.begin(added)
   }
 

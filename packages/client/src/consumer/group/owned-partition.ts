@@ -26,6 +26,8 @@ export class OwnedPartition implements GroupPartition {
   latestSeek: object | null = null
   /** Whether the next delivery repeats abandoned work, which the application may have finished. */
   isGoingBack = false
+  /** A delivery from before the partition was lost, which was still in progress when `onAssigned` chose the position. */
+  lostWork: { readonly hasEnded: boolean } | null = null
   readonly #progress = new PartitionProgress()
   readonly #fetcher: Fetcher
   /** The id of the topic to which the progress refers. */
