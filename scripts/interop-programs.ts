@@ -69,6 +69,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['chromium-headless-shell'],
   },
   {
+    name: 'nextjs',
+    path: 'compat/recipes/nextjs.ts',
+    usage: '[dev | start] [--tools DIRECTORY] [--packed FILE]',
+    summary: "Runs the manual's recipe for Next.js, with hot reloads and a shutdown during a handler",
+    needs: ['postgresql'],
+    isNightly: true,
+  },
+  {
     name: 'environments',
     path: 'compat/environments/run.ts',
     usage: '[NAME…] [--tools DIRECTORY] [--packed DIRECTORY]',

@@ -225,6 +225,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       cores: 0.8,
     },
     { files: ['tests/chaos/crash/librdkafka'], cores: 0.8 },
+    { files: ['tests/compat/recipes/postgres'], cores: 0.5 },
     { files: ['tests/chaos/objects/azurite'] },
     { files: within('tests/compat', 'chart-check', 'chart-etcd') },
     {

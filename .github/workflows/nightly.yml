@@ -77,7 +77,7 @@ jobs:
       - run: |
           apt-get update
           apt-get install --yes --no-install-recommends default-jdk-headless etcd-server iproute2 iptables kcat librdkafka-dev maven \
-            python3-confluent-kafka python3-venv
+            postgresql python3-confluent-kafka python3-venv
       - run: npm ci && npm run build
       - run: npm run interop -- "$PROGRAM"
         env:

@@ -252,7 +252,8 @@ function usersEnvironment(): void {
 }
 
 test('the package contains only the build output, the documentation, the deployment files and the examples', () => {
-  const isUsual = /^(dist\/[\w-]+\.(cjs|d\.cts)|(?!.*node_modules).+\.md|deploy\/.+|examples\/programs\/[\w.-]+\.ts)$/
+  const isUsual =
+    /^(dist\/[\w-]+\.(cjs|d\.cts)|(?!.*node_modules).+\.md|deploy\/.+|examples\/(programs|nextjs)\/[\w./-]+\.ts)$/
   const isEntry = /^packages\/ottla\/entries\/\w+\.cjs$/
   const others = packed.files.map(({ path }) => path).filter((path) => !isUsual.test(path) && !isEntry.test(path))
   assert.deepEqual(others.toSorted(), [

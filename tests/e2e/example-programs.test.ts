@@ -76,7 +76,18 @@ async function isThrough(group: string, records: number): Promise<boolean> {
 test('the example programs pass the strictest type checks', async () => {
   const programs = readdirSync(`${REPOSITORY}examples/programs`)
   const strict = ['--strict', '--noUncheckedIndexedAccess', '--exactOptionalPropertyTypes', '--skipLibCheck']
-  const args = ['--noEmit', '--target', 'esnext', '--module', 'nodenext', '--types', 'node', ...strict, ...programs]
+  const args = [
+    '--noEmit',
+    '--allowImportingTsExtensions',
+    '--target',
+    'esnext',
+    '--module',
+    'nodenext',
+    '--types',
+    'node',
+    ...strict,
+    ...programs,
+  ]
   const { output } = await run(`${REPOSITORY}node_modules/.bin/tsc`, args, { cwd: user.path })
   assert.equal(output.toString(), '')
 })
