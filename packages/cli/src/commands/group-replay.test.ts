@@ -85,3 +85,11 @@ test('stops at a dead letter whose partition is gone, and continues after the re
   assert.equal((await run(REPLAY)).code, 0)
   assert.deepEqual(await replayedTo('a'), ['1 k null tenant', '2 k one tenant'])
 })
+
+test('a dead letter that its topic rejects is named, and repeats no other', async (t) => {
+  const { run, replayedTo } = await fixture(t)
+  assert.equal((await run('topic alter b --set max.message.bytes=70')).code, 0)
+  for (const count of ['1 other', '0 others'])
+    assert.match((await run(REPLAY)).text, new RegExp(`dead letter at offset .*, after ${count}: .* reset-offsets`))
+  assert.deepEqual(await replayedTo('a'), ['2 k one tenant'])
+})

@@ -1,6 +1,8 @@
 /**
  * Implements `ottla group replay-dead-letters`. One transaction sends the records and commits the position in the dead-letter topic, so an
  * interrupted or repeated command continues after the last replayed record. Nothing is deleted, because groups may share the topic.
+ *
+ * Most groups also read aborted transactions. So a record that its topic may reject gets a transaction of its own, and repeats no others.
  */
 import type { Client } from '@ottla/client'
 import { describeTopics, listOffsets } from '@ottla/client/admin'
@@ -8,7 +10,7 @@ import { AssignedConsumer, type ConsumerRecord, type OriginalRecord, originalOf 
 import { Producer, sizeOf } from '@ottla/client/producer'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { committedOffsets } from '../coordinators.ts'
-import { NotFoundError } from '../exit-codes.ts'
+import { CommandError, NotFoundError } from '../exit-codes.ts'
 import { countOf, json, table } from '../output.ts'
 
 type Options = BrokerOptions & {
@@ -21,6 +23,8 @@ type Options = BrokerOptions & {
 /** The limits of one transaction. */
 const LETTERS_MAX = 1_000
 const BYTES_MAX = 8 * 1024 * 1024
+/** Whether a larger record fits its topic may depend on how well it is compressed. */
+const SMALL_RECORD_BYTES_MAX = 64 * 1024
 /** High enough that only the topics' own size limits apply. */
 const RECORD_BYTES_MAX = 100 * 1024 * 1024
 
@@ -49,6 +53,8 @@ class Replay {
   replayed = 0
   skipped = 0
   readonly targets = new Map<string, { readonly topic: string; readonly partition: number; count: number }>()
+  /** The size up to which each topic is known to accept records. */
+  readonly #acceptedBytes = new Map<string, number>()
   readonly #client: Client
   readonly #options: ReplayOptions
   /** The group whose offsets record the progress. Also the transactional id. */
@@ -61,7 +67,7 @@ class Replay {
     this.#options = options
     this.#id = `${options.group}.replay-dead-letters`
     const settings = { transactionalId: this.#id, autoCreateTopics: false, recordBytesMax: RECORD_BYTES_MAX }
-    this.#producer = options.dryRun === true ? null : new Producer(client, settings)
+    this.#producer = options.dryRun === true ? null : new Producer(client, { ...settings, compression: 'gzip' })
   }
 
   async run(): Promise<void> {
@@ -100,10 +106,12 @@ class Replay {
     const pending: OriginalRecord[] = []
     let bytes = 0
     let offset = range.from
+    let storedOffset = offset
     const flush = async (): Promise<void> => {
       const originals = pending.splice(0)
       bytes = 0
-      if (originals.length === 0) return
+      if (offset === storedOffset || (originals.length === 0 && this.replayed === 0)) return
+      storedOffset = offset
       await this.#producer?.transaction(async (transaction) => {
         for (const { topic, record } of originals) void transaction.send(topic, record)
         await transaction.sendOffsets({
@@ -115,12 +123,20 @@ class Replay {
     for await (const letter of reader.records({ signal })) {
       const original = originalOf(letter)
       if (original?.group !== group) this.skipped++
-      else if (await this.#countIfTargetExists(original)) {
+      else {
+        const size = sizeOf(original.record)
+        const target = this.targets.get(keyOf(original))
+        const isAlone = target === undefined || size > this.#acceptedBytes.get(original.topic)!
+        if (isAlone) await flush()
         pending.push(original)
-        bytes += sizeOf(original.record)
-      } else {
-        await flush()
-        throw this.#missingTarget(letter, original)
+        bytes += size
+        offset = letter.offset + 1
+        if (isAlone)
+          await this.#addTarget(original)
+            .then(flush)
+            .catch((error: Error) => this.#failAt(letter, error))
+        this.targets.get(keyOf(original))!.count++
+        this.replayed++
       }
       offset = letter.offset + 1
       if (this.replayed === count) break
@@ -129,24 +145,31 @@ class Replay {
     await flush()
   }
 
-  async #countIfTargetExists({ topic, record: { partition } }: OriginalRecord): Promise<boolean> {
-    const key = `${topic} ${partition}`
-    if (!this.targets.has(key)) {
-      const { error, partitions } = (await describeTopics(this.#client, [topic], { signal: this.#options.signal }))[0]!
-      if (error !== null && error.error !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
-      if (!partitions.some((one) => one.partition === partition)) return false
-      this.targets.set(key, { topic, partition, count: 0 })
-    }
-    this.targets.get(key)!.count++
-    this.replayed++
-    return true
+  async #addTarget(original: OriginalRecord): Promise<void> {
+    const { topic, record } = original
+    const { partition } = record
+    this.#acceptedBytes.set(
+      topic,
+      Math.min(SMALL_RECORD_BYTES_MAX, Math.max(sizeOf(record), this.#acceptedBytes.get(topic) ?? 0)),
+    )
+    if (this.targets.has(keyOf(original))) return
+    const { error, partitions } = (await describeTopics(this.#client, [topic], { signal: this.#options.signal }))[0]!
+    if (error !== null && error.error !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
+    if (!partitions.some((one) => one.partition === partition))
+      throw new NotFoundError(`"${topic}-${partition}" does not exist`)
+    this.targets.set(keyOf(original), { topic, partition, count: 0 })
   }
 
-  #missingTarget({ topic, partition, offset }: ConsumerRecord, original: OriginalRecord): Error {
-    return new NotFoundError(
+  #failAt({ topic, partition, offset }: ConsumerRecord, cause: Error): never {
+    this.#options.signal.throwIfAborted()
+    const message =
       `Cannot replay the dead letter at offset ${offset} of "${topic}-${partition}", after ${countOf(this.replayed, 'other')}: ` +
-        `"${original.topic}-${original.record.partition}" does not exist. Create it, or skip the dead letter with: ` +
-        `ottla group reset-offsets ${this.#id} --topic ${topic}:${partition} --to ${offset + 1} --execute`,
-    )
+      `${cause.message}. Correct that and run the command again, or skip the dead letter with: ` +
+      `ottla group reset-offsets ${this.#id} --topic ${topic}:${partition} --to ${offset + 1} --execute`
+    throw cause instanceof NotFoundError ? new NotFoundError(message) : new CommandError(message)
   }
+}
+
+function keyOf({ topic, record }: OriginalRecord): string {
+  return `${topic} ${record.partition}`
 }
