@@ -56,7 +56,7 @@ export class FetchBuffer {
     if (queue === undefined) return undefined
     queue.isOffered = false
     queue.isTaken = true
-    if (queue.batchesLeftInVisit === 0) queue.batchesLeftInVisit = queue.visitLength
+    if (queue.batchesLeftInVisit <= 0) queue.batchesLeftInVisit = queue.visitLength
     return this.#takeFrom(queue)
   }
 
@@ -182,7 +182,7 @@ class BufferedPartition {
   isTaken = false
   /** Whether this queue is in the list of ready queues. */
   isOffered = false
-  /** The number of batches that the reader may still take before it moves on to the next partition. 0 between visits. */
+  /** The number of batches that the reader may still take before it moves on to the next partition. At most 0 between visits. */
   batchesLeftInVisit = 0
   /**
    * The queued batches. Slots before `#at` are set to null once their batches are taken, because a batch retains the whole fetch response,

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { eachSeed, IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
 import { LeaseModel, PATTERNS } from '../testing/lease-model.ts'
 import { type Application, runApplication } from '../testing/queue-fixture.ts'
+import type { HandlerContext } from './group/handler-call.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
@@ -139,4 +140,71 @@ for (const way of ['a loop', 'a handler', 'concurrent handlers']) {
         assert.deepEqual(applied.map(String), ['0,1,2', '0,1,2'])
       }))
   }
+}
+
+for (const [what, expected] of [
+  ['seeks to the end', '0,1,2,2,3'],
+  ['commits now and then', '0,1,2,2,3'],
+  ['has resumed one partition', '0,1,2,2,3'],
+  ['seeks once it has stored an offset', '0,1,2,3'],
+  ['stores its offset and throws', '0,1,2,3'],
+] as const) {
+  test(`after a stop during a handler, an application that ${what} continues in the right place`, () =>
+    runApplication(async ({ open, time }) => {
+      const kafka = open()
+      await (await kafka.admin()).createTopics([{ name: 't' }])
+      const offsets: number[] = []
+      const consumer: GroupConsumer = await kafka.consumer({
+        group: 'g',
+        topics: ['t'],
+        ...(what !== 'has resumed one partition' && { autoCommit: false }),
+        async onAssigned(some) {
+          if (what === 'seeks to the end') await consumer.seek('end', some)
+          if (what.includes('stores') || (what.includes('stored') && offsets.length > 0))
+            await consumer.seek(offsets.length, some)
+        },
+      })
+      await consumer.ready()
+      consumer.pause()
+      consumer.resume(consumer.assignment)
+      await (await kafka.producer()).sendBatch('t', Array(4).fill({ value: 'v' }))
+      const stop = new AbortController()
+      const handle = async ({ offset }: { offset: number }, { signal, commit }: HandlerContext): Promise<void> => {
+        if (offsets.push(offset) === 3) stop.abort()
+        if (offset === 0 && what === 'commits now and then') await commit()
+        await time.sleep(10, what.includes('throws') ? { signal } : {})
+      }
+      await assert.rejects(consumer.forEach(handle, { signal: stop.signal }))
+      void consumer.forEach(handle)
+      await time.sleep(2000)
+      assert.equal(`${offsets}`, expected)
+    }))
+}
+
+for (const [workMs, expected] of [
+  [1000, '0,1'],
+  [4000, ''],
+] as const) {
+  test(`a transaction in onRevoked has the output and the offset of a handler of ${workMs} ms, or neither`, () =>
+    runApplication(async (application) => {
+      const producer = await application.open().producer({ transactionalId: 'copy' })
+      const buffered: number[] = []
+      const onRevoked = (): Promise<void> =>
+        producer.transaction(async (transaction) => {
+          for (const one of buffered) void transaction.send('out', { value: `${one}` })
+          await transaction.sendOffsets(consumer)
+        })
+      const { kafka, consumer } = await memberOfThree(application, { autoCommit: false, onRevoked })
+      void consumer.forEach(async ({ offset }, { signal }) => {
+        signal.throwIfAborted()
+        await application.time.sleep(workMs)
+        buffered.push(offset)
+      })
+      while (buffered.length === 0) await application.time.sleep(100)
+      await application.time.sleep(100)
+      await consumer.leave()
+      const output = (await application.records('out')).map(({ value }) => value)
+      const [committed] = await (await kafka.admin()).listGroupOffsets('g')
+      assert.deepEqual([`${output}`, committed?.offset ?? 0], [expected, output.length])
+    }))
 }

@@ -55,13 +55,13 @@ export interface DeliveriesOptions {
   readonly fetcher: Fetcher
   readonly partitions: OwnedPartitions
   readonly session: SessionLease
-  readonly drainTimeoutMs: number
+  readonly drainTimeoutMs: () => number
   readonly batchRecordsMax: number
   readonly blockingRecords: BlockingRecords
   /** Called with an error that is fatal to the member. */
   readonly onError: (error: Error) => void
-  /** Revokes the partition, and assigns it again. Null if the application has no `onAssigned`. */
-  readonly reassign: ((owned: OwnedPartition) => Promise<void>) | null
+  /** Announces that the member goes back in the partition. Returns null if the delivery may continue without that. */
+  readonly announce: (owned: OwnedPartition) => Promise<void> | null
 }
 
 export class Deliveries {
@@ -236,7 +236,11 @@ export class Deliveries {
     if (!hasRest || delivery.pauseMs === 0) this.#fetcher.release(batch)
     else void this.#releaseAfter(pause(delivery.pauseMs, { timers: this.#timers, signal: owned.beginBackoff() }), batch)
     const { blocking } = delivery
-    const error = blocking && this.#options.blockingRecords.expired(owned, blocking)
+    if (blocking === null) return
+    const error = this.#options.blockingRecords.expired(
+      blocking,
+      [...this.#current].flatMap((other) => other.blocking ?? []),
+    )
     if (error !== null) this.#options.onError(error)
   }
 
@@ -264,9 +268,10 @@ export class Deliveries {
 
   /** Returns what the partition's next delivery must wait for, or null. */
   #waitBefore(owned: OwnedPartition): Promise<unknown> | null {
-    const { reassign } = this.#options
     if (owned.lostWork?.hasEnded === false) return this.#deliveryEnded.wait()
-    if (reassign !== null && (owned.isGoingBack || owned.lostWork !== null)) return reassign(owned)
+    const announcing = owned.isGoingBack || owned.lostWork !== null ? this.#options.announce(owned) : null
+    if (announcing !== null) return announcing
+    owned.isGoingBack = false
     if (owned.progress.needsLookup) return this.#partitions.resolve(owned)
     if (owned !== this.#failed) return null
     this.#failed = null

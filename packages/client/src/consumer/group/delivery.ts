@@ -15,7 +15,7 @@ import type { SessionLease } from './session-lease.ts'
 export interface DeliveryHost {
   readonly session: SessionLease
   readonly activeTime: ActiveTime
-  readonly drainTimeoutMs: number
+  drainTimeoutMs(): number
   readonly batchRecordsMax: number
   /** Whether the calling code is a handler of this delivery. */
   isCalledBy(delivery: Delivery): boolean
@@ -114,12 +114,18 @@ export class Delivery extends Work {
   }
 
   /** The records that were in progress during a stall that has outlasted the session's lease, or null if there was no such stall. */
-  get blocking(): (Suspects & { readonly stalledMs: number }) | null {
+  get blocking(): Suspects | null {
     if (this.#lastOffset < 0 || !this.#isOutsideSession) return null
     const stalledMs = this.#host.activeTime.stalledMs - this.#stalledBeforeMs
     // After a shorter stall, the network or the coordinator is the more likely cause.
     if (stalledMs < this.#session.durationMs / 2) return null
-    return { firstOffset: this.#firstOffset, lastOffset: this.#lastOffset, stalledMs }
+    return {
+      topic: this.owned.topic,
+      partition: this.owned.partition,
+      firstOffset: this.#firstOffset,
+      lastOffset: this.#lastOffset,
+      stalledMs,
+    }
   }
 
   get #isOutsideSession(): boolean {
@@ -262,16 +268,17 @@ export class Delivery extends Work {
 
   /** Interrupts the delivery, and aborts it after `drainTimeoutMs`. For a planned stop, during which the member still owns the partition. */
   drain(why: string): void {
-    const { drainTimeoutMs, activeTime } = this.#host
+    const drainTimeoutMs = this.#host.drainTimeoutMs()
     // A handler that stops its own consumer in its last statement has finished, so it may return first.
     if (drainTimeoutMs === 0) return this.abort(why, { afterPromises: this.#host.isCalledBy(this) })
     this.progress.interrupt()
-    this.#drainTimer ??= activeTime.after(drainTimeoutMs, () => this.abort(why))
+    this.#drainTimer ??= this.#host.activeTime.after(drainTimeoutMs, () => this.abort(why))
   }
 
   /** Interrupts the delivery, and aborts the signals of its running handlers. */
   abort(why: string, { afterPromises = false } = {}): void {
     if (this.#abortReason !== null) return
+    this.#drainTimer?.cancel()
     this.progress.interrupt()
     const { topic, partition } = this.owned
     const reason = new DOMException(`The handler of "${topic}-${partition}" was aborted: ${why}`, 'AbortError')

@@ -47,6 +47,8 @@ export const PROCESSING_TIMEOUT_MS = 300_000
 const COMMIT_INTERVAL_MS = 5_000
 /** The timeout for each step of leaving, in ms: finishing the handlers, the last commit, and the leave request. */
 const LEAVE_TIMEOUT_MS = 5_000
+/** The default drain if `onRevoked` may commit a transaction, in ms. One abandoned record would fail that whole transaction. */
+const COMMITTING_DRAIN_MS = 3_000
 
 export interface GroupMemberOptions {
   readonly client: Client
@@ -117,11 +119,11 @@ export class GroupMember implements CallHost {
       fetcher,
       partitions,
       session: this.session,
-      drainTimeoutMs: options.drainTimeoutMs ?? 0,
+      drainTimeoutMs: () => this.#drainTimeoutMs,
       batchRecordsMax: options.batchRecordsMax ?? Number.POSITIVE_INFINITY,
       blockingRecords,
       onError: (error) => void this.#end(error),
-      reassign: options.onAssigned === undefined ? null : (owned) => this.#reassign(owned),
+      announce: (owned) => (this.#mayStoreOffsets(owned) ? this.#reassign(owned) : null),
     })
     const { deliveries } = this
     this.#commits = new OffsetCommits({ client, coordinator, identity })
@@ -306,18 +308,30 @@ export class GroupMember implements CallHost {
     }
   }
 
-  async #assign(partitions: readonly GroupPartition[]): Promise<void> {
+  async #assign(partitions: readonly GroupPartition[], isPaused?: boolean): Promise<void> {
     if (this.#leaving !== null) return
-    const added = this.partitions.add(partitions)
+    const added = this.partitions.add(partitions, isPaused)
     this.#emit('assigned', partitions)
     const { lost } = this.deliveries
     await this.#callbacks.call(this.#options.onAssigned, () => partitions)
+    for (const owned of added) owned.assignedAt = owned.latestSeek?.to ?? null
     // Lost work may store its offset after the callback has read it. The callback cannot wait for that work, which may await `ready`.
     for (const delivery of lost) {
       const owned = this.partitions.get(delivery.owned)
-      if (owned !== undefined && owned.latestSeek !== null && added.includes(owned)) owned.lostWork = delivery
+      if (typeof owned?.assignedAt === 'number' && added.includes(owned)) owned.lostWork = delivery
     }
     void this.partitions.begin(added)
+  }
+
+  /** Whether `onAssigned` may seek to an offset that the application stores. It may have had none yet when it was last called. */
+  #mayStoreOffsets({ assignedAt, progress }: OwnedPartition): boolean {
+    const { onAssigned, autoCommit } = this.#options
+    if (onAssigned === undefined) return false
+    // Another seek to the end, or to a time, could skip records.
+    if (assignedAt !== null) return typeof assignedAt === 'number' || assignedAt === 'beginning'
+    const commitsLater =
+      autoCommit === false && progress.group.committedOffset !== null && progress.hasUncommittedRecords
+    return !commitsLater
   }
 
   /**
@@ -328,7 +342,7 @@ export class GroupMember implements CallHost {
     const reassigning = this.#revoke([owned]).then(async () => {
       if (!this.partitions.has(owned)) return
       this.partitions.remove([owned])
-      await this.#assign([owned])
+      await this.#assign([owned], owned.progress.isPaused)
     })
     this.#reassigning.add(reassigning)
     await reassigning.finally(() => this.#reassigning.delete(reassigning))
@@ -422,7 +436,7 @@ export class GroupMember implements CallHost {
     const settled = awaited.map((one) => Promise.race([one.owned.released(), one.blockedByLeave()]))
     if (deadline !== undefined) await unlessAborted(Promise.all(settled), deadline).catch(() => {})
     else if (settled.length > 0)
-      await this.#bounded(async () => void (await Promise.all(settled)), this.#options.drainTimeoutMs ?? 0)
+      await this.#bounded(async () => void (await Promise.all(settled)), this.#drainTimeoutMs)
     await this.#bounded(async (signal) => {
       try {
         if (this.#options.autoCommit !== false) await this.#autoCommit(going, signal)
@@ -461,8 +475,16 @@ export class GroupMember implements CallHost {
    * resume a handler in the same task as the callback.
    */
   #beforeCallbacks(): Promise<void> | null {
-    const mayCommit = this.#options.onRevoked !== undefined && this.#options.autoCommit === false
-    return mayCommit ? this.#client.ports.timers.sleep(0) : null
+    return this.#mayCommitInCallback ? this.#client.ports.timers.sleep(0) : null
+  }
+
+  get #mayCommitInCallback(): boolean {
+    return this.#options.onRevoked !== undefined && this.#options.autoCommit === false
+  }
+
+  get #drainTimeoutMs(): number {
+    const mayTransact = this.#mayCommitInCallback && !this.deliveries.reader.isKeyed
+    return this.#options.drainTimeoutMs ?? (mayTransact ? COMMITTING_DRAIN_MS : 0)
   }
 
   /** Runs one step of the leave sequence, with a timeout of LEAVE_TIMEOUT_MS plus `extraMs`. */

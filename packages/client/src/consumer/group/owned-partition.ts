@@ -5,6 +5,7 @@
 import { Notifier } from '@ottla/base'
 import { ZERO_UUID } from '@ottla/protocol'
 import type { Fetcher } from '../fetcher.ts'
+import type { SeekTarget } from '../group-consumer-options.ts'
 import { PartitionPosition } from '../partition-position.ts'
 import type { StoredOffset } from './group-offset.ts'
 import type { GroupPartition } from './membership.ts'
@@ -23,7 +24,9 @@ export class OwnedPartition implements GroupPartition {
   /** Null until the start position is known. */
   position: PartitionPosition | null = null
   /** Identifies the latest `seek` call, so that a superseded call has no effect if its offset lookup finishes late. */
-  latestSeek: object | null = null
+  latestSeek: { readonly to: SeekTarget } | null = null
+  /** Where `onAssigned` has sought to, or null. */
+  assignedAt: SeekTarget | null = null
   /** Whether the next delivery repeats abandoned work, which the application may have finished. */
   isGoingBack = false
   /** A delivery from before the partition was lost, which was still in progress when `onAssigned` chose the position. */

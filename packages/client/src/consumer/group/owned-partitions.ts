@@ -98,9 +98,9 @@ export class OwnedPartitions {
   }
 
   /** Adds newly assigned partitions. They are not read until `begin` is called. */
-  add(topicPartitions: readonly GroupPartition[]): OwnedPartition[] {
+  add(topicPartitions: readonly GroupPartition[], isPaused = this.isPaused): OwnedPartition[] {
     const added = topicPartitions.map((topicPartition) => new OwnedPartition(topicPartition, this.#options.fetcher))
-    if (this.isPaused) for (const owned of added) owned.pause()
+    if (isPaused) for (const owned of added) owned.pause()
     for (const owned of added) {
       assert(this.get(owned) === undefined, 'A partition must not be assigned twice')
       this.#byKey.set(partitionKey(owned), owned)
@@ -135,7 +135,7 @@ export class OwnedPartitions {
   /** Seeks the partitions to the target position. If calls overlap, the last one takes effect. */
   async seek(some: readonly OwnedPartition[], to: SeekTarget): Promise<void> {
     const { client, isolation } = this.#options
-    const mine = {}
+    const mine = { to }
     for (const owned of some) owned.latestSeek = mine
     const offsets = typeof to === 'number' ? null : await startOffsets(client, some, { at: to, isolation })
     for (const [index, requested] of some.entries()) {

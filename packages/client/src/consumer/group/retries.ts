@@ -3,8 +3,8 @@
  * caused by the record counts as an attempt or produces a dead letter (see blame.ts). No handler holds the record during a backoff, so the
  * backoff does not count as processing time, other partitions continue, and the partition can be revoked.
  *
- * Only a record that has failed alone becomes a dead letter. After its last attempt, a batch is halved, and so is each half that fails,
- * without a backoff. A single record then gets all its attempts.
+ * Only a record that has failed alone becomes a dead letter. After its last attempt, a batch is halved, and so is each half that fails.
+ * A single record then gets all its attempts. None of these waits, because the batch has served the backoffs.
  */
 import { getOrInsert, isError } from '@ottla/base'
 import { ProtocolError } from '@ottla/protocol'
@@ -94,8 +94,9 @@ export class Retries {
     const { delivery } = call
     const { attempts = 1, deadLetters } = this.#options
     if (call.wasAborted) {
-      // After any other abort, a callback follows, or the application has itself moved the position or stopped reading.
-      delivery.owned.isGoingBack ||= delivery.hasExpired && delivery.lease.state !== 'void'
+      // A handler that throws expects its record again, but it may have stored the offset before.
+      const { owned, hasExpired, lease } = delivery
+      owned.isGoingBack ||= lease.state !== 'void' && (hasExpired || typeof owned.assignedAt === 'number')
       return true
     }
     delivery.hasFailed = true
@@ -110,8 +111,9 @@ export class Retries {
     const count = ++getOrInsert(failures.counts, offset, () => ({ record: 0, transient: 0, environment: 0 }))[blame]
     // A failed transaction may still have been committed, so the group's offset is fetched before the record is redelivered.
     const mayBeProcessed = delivery.progress.group.isInDoubt && deadLetters !== undefined
-    const isHalf = blame === 'record' && failures.splitOffsets.length > 0 && failed.records().length > 1
-    if (blame === 'transient' || (count < attempts && !isUnrecoverable(error) && !isHalf) || mayBeProcessed) {
+    const isPart = blame === 'record' && failures.splitOffsets.length > 0
+    const hasAttempts = count < attempts && !isUnrecoverable(error)
+    if (blame === 'transient' || (hasAttempts && !isPart) || mayBeProcessed) {
       this.#backOff(failed, count)
       return true
     }
@@ -121,7 +123,9 @@ export class Retries {
       const ends = [records[(records.length >> 1) - 1]!.offset + 1, records.at(-1)!.offset + 1]
       failures.splitOffsets = [...ends, ...failures.splitOffsets]
       failures.counts.delete(offset)
-      // The halves follow at once, without waiting for the other partitions.
+    }
+    if (records.length > 1 || hasAttempts) {
+      // The parts follow at once, without waiting for the other partitions.
       delivery.hasFailed = false
       return true
     }

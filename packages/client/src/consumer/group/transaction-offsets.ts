@@ -198,7 +198,7 @@ export class TransactionOffsets {
     return groupError(
       `commit offsets of group "${this.#options.group}"`,
       'ILLEGAL_GENERATION',
-      `the handler was aborted or the member's session may have expired while it processed "${topic}-${partition}", so those records are delivered again`,
+      `the handler was aborted (see drainTimeoutMs) or the member's session may have expired while it processed "${topic}-${partition}", so those records are delivered again`,
     )
   }
 
