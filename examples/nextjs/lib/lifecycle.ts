@@ -22,7 +22,9 @@ async function consume(): Promise<void> {
         from: 'beginning',
         drainTimeoutMs: 20_000,
       })
-      return await consumer.forEach(async (record) => await services.handle!(record))
+      return await consumer.forEach(async (record) => await services.handle!(record), {
+        attempts: Number.POSITIVE_INFINITY,
+      })
     } catch (error) {
       if (error instanceof DisposedError) return
       console.error(error)

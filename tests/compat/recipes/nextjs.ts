@@ -80,6 +80,7 @@ async function check(script: 'dev' | 'start'): Promise<string> {
   }
   await order()
   assert.equal(await post('x'.repeat(2_000_000)), 413, "The route must recognize the error of the client's copy")
+  assert.equal(await post('E\0'), 400)
   const before = await members()
   for (const word of script === 'dev' ? ['Send', 'Mail'] : []) {
     const path = join(cwd, 'lib/shipping.ts')

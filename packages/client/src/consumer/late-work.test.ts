@@ -143,8 +143,10 @@ for (const way of ['a loop', 'a handler', 'concurrent handlers']) {
 }
 
 for (const [what, expected] of [
-  ['seeks to the end', '0,1,2,2,3'],
-  ['commits now and then', '0,1,2,2,3'],
+  ['seeks to the end', '0,1,2,0,1,2,3'],
+  ['has sought back for a backfill', '0,1,2,0,1,2,3'],
+  ['seeks to the end until it has stored an offset', '0,1,2,3'],
+  ['commits now and then', '0,1,2,1,2,3'],
   ['has resumed one partition', '0,1,2,2,3'],
   ['seeks once it has stored an offset', '0,1,2,3'],
   ['stores its offset and throws', '0,1,2,3'],
@@ -153,13 +155,15 @@ for (const [what, expected] of [
     runApplication(async ({ open, time }) => {
       const kafka = open()
       await (await kafka.admin()).createTopics([{ name: 't' }])
+      const fill = async () => await (await kafka.producer()).sendBatch('t', Array(4).fill({ value: 'v' }))
+      if (what.includes('backfill')) await fill()
       const offsets: number[] = []
       const consumer: GroupConsumer = await kafka.consumer({
         group: 'g',
         topics: ['t'],
         ...(what !== 'has resumed one partition' && { autoCommit: false }),
         async onAssigned(some) {
-          if (what === 'seeks to the end') await consumer.seek('end', some)
+          if (what.includes('the end')) await consumer.seek('end', some)
           if (what.includes('stores') || (what.includes('stored') && offsets.length > 0))
             await consumer.seek(offsets.length, some)
         },
@@ -167,7 +171,7 @@ for (const [what, expected] of [
       await consumer.ready()
       consumer.pause()
       consumer.resume(consumer.assignment)
-      await (await kafka.producer()).sendBatch('t', Array(4).fill({ value: 'v' }))
+      await (what.includes('backfill') ? consumer.seek(0) : fill())
       const stop = new AbortController()
       const handle = async ({ offset }: { offset: number }, { signal, commit }: HandlerContext): Promise<void> => {
         if (offsets.push(offset) === 3) stop.abort()
@@ -181,11 +185,8 @@ for (const [what, expected] of [
     }))
 }
 
-for (const [workMs, expected] of [
-  [1000, '0,1'],
-  [4000, ''],
-] as const) {
-  test(`a transaction in onRevoked has the output and the offset of a handler of ${workMs} ms, or neither`, () =>
+for (const workMs of [4000, 8000]) {
+  test(`a transaction in onRevoked has the output and the offset of a handler of ${workMs} ms`, (t) =>
     runApplication(async (application) => {
       const producer = await application.open().producer({ transactionalId: 'copy' })
       const buffered: number[] = []
@@ -205,6 +206,22 @@ for (const [workMs, expected] of [
       await consumer.leave()
       const output = (await application.records('out')).map(({ value }) => value)
       const [committed] = await (await kafka.admin()).listGroupOffsets('g')
-      assert.deepEqual([`${output}`, committed?.offset ?? 0], [expected, output.length])
+      assert.equal(committed?.offset ?? 0, output.length)
+      if (workMs > 5000) t.todo('A slow handler that accesses its signal fails a transaction in onRevoked')
+      assert.equal(`${output}`, '0,1')
     }))
 }
+
+test('the deadline of close ends a longer drain, and onRevoked still commits', () =>
+  runApplication(async (application) => {
+    const onRevoked = (): Promise<void> => consumer.commit()
+    const { kafka, consumer } = await memberOfThree(application, {
+      autoCommit: false,
+      onRevoked,
+      drainTimeoutMs: 20_000,
+    })
+    void consumer.forEach(async ({ offset }, { signal }) => await application.time.sleep(offset * 60_000, { signal }))
+    await application.time.sleep(10_000)
+    await kafka.close({ timeoutMs: 2000 })
+    assert.equal((await (await application.open().admin()).listGroupOffsets('g'))[0]?.offset, 1)
+  }))

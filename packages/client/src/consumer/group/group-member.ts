@@ -35,6 +35,7 @@ import { isTransientError, OffsetCommits } from './offset-commits.ts'
 import type { NewOffset } from './offset-requests.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import { OwnedPartitions } from './owned-partitions.ts'
+import type { PartitionProgress } from './partition-progress.ts'
 import type { PartitionsAtStart } from './partitions-at-start.ts'
 import { type CommitKind, PendingCommit, type SendOffsets } from './pending-commit.ts'
 import { ProcessingTimeout } from './processing-timeout.ts'
@@ -48,7 +49,9 @@ const COMMIT_INTERVAL_MS = 5_000
 /** The timeout for each step of leaving, in ms: finishing the handlers, the last commit, and the leave request. */
 const LEAVE_TIMEOUT_MS = 5_000
 /** The default drain if `onRevoked` may commit a transaction, in ms. One abandoned record would fail that whole transaction. */
-const COMMITTING_DRAIN_MS = 3_000
+const COMMITTING_DRAIN_MS = LEAVE_TIMEOUT_MS
+/** How long handlers get to obey their signals if the deadline of `close` has ended their drain, in ms. */
+const AFTER_DRAIN_MS = 1_000
 
 export interface GroupMemberOptions {
   readonly client: Client
@@ -123,7 +126,7 @@ export class GroupMember implements CallHost {
       batchRecordsMax: options.batchRecordsMax ?? Number.POSITIVE_INFINITY,
       blockingRecords,
       onError: (error) => void this.#end(error),
-      announce: (owned) => (this.#mayStoreOffsets(owned) ? this.#reassign(owned) : null),
+      announce: (owned) => (options.onAssigned === undefined ? null : this.#reassign(owned)),
     })
     const { deliveries } = this
     this.#commits = new OffsetCommits({ client, coordinator, identity })
@@ -308,30 +311,26 @@ export class GroupMember implements CallHost {
     }
   }
 
-  async #assign(partitions: readonly GroupPartition[], isPaused?: boolean): Promise<void> {
+  /** `kept` is the state of a partition that the member assigns to itself again. */
+  async #assign(partitions: readonly GroupPartition[], kept?: PartitionProgress): Promise<void> {
     if (this.#leaving !== null) return
-    const added = this.partitions.add(partitions, isPaused)
+    const added = this.partitions.add(partitions, kept?.isPaused)
     this.#emit('assigned', partitions)
     const { lost } = this.deliveries
     await this.#callbacks.call(this.#options.onAssigned, () => partitions)
-    for (const owned of added) owned.assignedAt = owned.latestSeek?.to ?? null
+    for (const owned of added) {
+      const to = owned.latestSeek?.to
+      owned.hasOwnOffset = typeof to === 'number'
+      // In a kept partition, the group's offset, `from`, or a seek to the end or to a time could skip records.
+      const offset = owned.hasOwnOffset || to === 'beginning' ? null : kept?.restartOffset
+      if (offset != null) void this.partitions.seek([owned], offset)
+    }
     // Lost work may store its offset after the callback has read it. The callback cannot wait for that work, which may await `ready`.
     for (const delivery of lost) {
       const owned = this.partitions.get(delivery.owned)
-      if (typeof owned?.assignedAt === 'number' && added.includes(owned)) owned.lostWork = delivery
+      if (owned?.hasOwnOffset === true && added.includes(owned)) owned.lostWork = delivery
     }
     void this.partitions.begin(added)
-  }
-
-  /** Whether `onAssigned` may seek to an offset that the application stores. It may have had none yet when it was last called. */
-  #mayStoreOffsets({ assignedAt, progress }: OwnedPartition): boolean {
-    const { onAssigned, autoCommit } = this.#options
-    if (onAssigned === undefined) return false
-    // Another seek to the end, or to a time, could skip records.
-    if (assignedAt !== null) return typeof assignedAt === 'number' || assignedAt === 'beginning'
-    const commitsLater =
-      autoCommit === false && progress.group.committedOffset !== null && progress.hasUncommittedRecords
-    return !commitsLater
   }
 
   /**
@@ -342,7 +341,7 @@ export class GroupMember implements CallHost {
     const reassigning = this.#revoke([owned]).then(async () => {
       if (!this.partitions.has(owned)) return
       this.partitions.remove([owned])
-      await this.#assign([owned], owned.progress.isPaused)
+      await this.#assign([owned], owned.progress)
     })
     this.#reassigning.add(reassigning)
     await reassigning.finally(() => this.#reassigning.delete(reassigning))
@@ -433,10 +432,7 @@ export class GroupMember implements CallHost {
     this.#processing.stop()
     this.fetcher.fail(error)
     await this.fetcher[Symbol.asyncDispose]()
-    const settled = awaited.map((one) => Promise.race([one.owned.released(), one.blockedByLeave()]))
-    if (deadline !== undefined) await unlessAborted(Promise.all(settled), deadline).catch(() => {})
-    else if (settled.length > 0)
-      await this.#bounded(async () => void (await Promise.all(settled)), this.#drainTimeoutMs)
+    if (awaited.length > 0) await this.#awaitHandlers(awaited, deadline)
     await this.#bounded(async (signal) => {
       try {
         if (this.#options.autoCommit !== false) await this.#autoCommit(going, signal)
@@ -469,6 +465,16 @@ export class GroupMember implements CallHost {
     this.#client.connections.closeLane(this.#lane)
   }
 
+  async #awaitHandlers(awaited: readonly Delivery[], deadline: AbortSignal | undefined): Promise<void> {
+    const settled = Promise.all(awaited.map((one) => Promise.race([one.owned.released(), one.blockedByLeave()])))
+    if (deadline === undefined) return await this.#bounded(() => settled, this.#drainTimeoutMs + LEAVE_TIMEOUT_MS)
+    await unlessAborted(settled, deadline).catch(async () => {
+      const draining = awaited.filter(({ hasEnded, isAborted }) => !hasEnded && !isAborted)
+      for (const delivery of draining) delivery.abort('the consumer is stopping')
+      if (draining.length > 0) await this.#bounded(() => settled, AFTER_DRAIN_MS)
+    })
+  }
+
   /**
    * Delays the rebalance callbacks by one macrotask. An async handler's record is marked as processed a few microtasks after the handler
    * returns, and a callback, which may commit, must not run in between. Only a timer gets a task of its own: `soon` and `endOfTurn` may
@@ -487,10 +493,10 @@ export class GroupMember implements CallHost {
     return this.#options.drainTimeoutMs ?? (mayTransact ? COMMITTING_DRAIN_MS : 0)
   }
 
-  /** Runs one step of the leave sequence, with a timeout of LEAVE_TIMEOUT_MS plus `extraMs`. */
-  async #bounded(act: (signal: AbortSignal) => Promise<void>, extraMs = 0): Promise<void> {
+  /** Runs one step of the leave sequence, with a timeout. */
+  async #bounded(act: (signal: AbortSignal) => Promise<unknown>, timeoutMs = LEAVE_TIMEOUT_MS): Promise<void> {
     const deadline = new AbortController()
-    const timer = this.#client.activeTime.after(LEAVE_TIMEOUT_MS + extraMs, () =>
+    const timer = this.#client.activeTime.after(timeoutMs, () =>
       deadline.abort(new Error('Timed out leaving the group')),
     )
     try {

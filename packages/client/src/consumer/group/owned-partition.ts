@@ -25,8 +25,8 @@ export class OwnedPartition implements GroupPartition {
   position: PartitionPosition | null = null
   /** Identifies the latest `seek` call, so that a superseded call has no effect if its offset lookup finishes late. */
   latestSeek: { readonly to: SeekTarget } | null = null
-  /** Where `onAssigned` has sought to, or null. */
-  assignedAt: SeekTarget | null = null
+  /** Whether `onAssigned` has sought to an offset. */
+  hasOwnOffset = false
   /** Whether the next delivery repeats abandoned work, which the application may have finished. */
   isGoingBack = false
   /** A delivery from before the partition was lost, which was still in progress when `onAssigned` chose the position. */
