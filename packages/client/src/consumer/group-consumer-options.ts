@@ -41,8 +41,7 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
   readonly processingTimeoutMs?: number
   /**
    * How long running handlers may continue before their signals abort, in ms, when their partition is revoked or the consumer stops. A
-   * rollout repeats no record whose handler finishes in this time. Default: 0, or 5,000 with `autoCommit: false` and `onRevoked`,
-   * unless the concurrency is by key.
+   * rollout repeats no record whose handler finishes in this time. Default: 0.
    */
   readonly drainTimeoutMs?: number
   /** The maximum number of records in a batch of `forEachBatch` or `batches`, like Kafka's `max.poll.records`. Default: no limit. */

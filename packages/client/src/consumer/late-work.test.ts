@@ -185,8 +185,8 @@ for (const [what, expected] of [
     }))
 }
 
-for (const workMs of [4000, 8000]) {
-  test(`a transaction in onRevoked has the output and the offset of a handler of ${workMs} ms`, (t) =>
+for (const conduct of ['finishes', 'throws', 'returns']) {
+  test(`a transaction in onRevoked has the output and the offset of a handler that ${conduct} at its signal, or neither`, (t) =>
     runApplication(async (application) => {
       const producer = await application.open().producer({ transactionalId: 'copy' })
       const buffered: number[] = []
@@ -198,7 +198,8 @@ for (const workMs of [4000, 8000]) {
       const { kafka, consumer } = await memberOfThree(application, { autoCommit: false, onRevoked })
       void consumer.forEach(async ({ offset }, { signal }) => {
         signal.throwIfAborted()
-        await application.time.sleep(workMs)
+        await application.time.sleep(4000, conduct === 'throws' ? { signal } : {})
+        if (conduct === 'returns' && signal.aborted) return
         buffered.push(offset)
       })
       while (buffered.length === 0) await application.time.sleep(100)
@@ -206,9 +207,10 @@ for (const workMs of [4000, 8000]) {
       await consumer.leave()
       const output = (await application.records('out')).map(({ value }) => value)
       const [committed] = await (await kafka.admin()).listGroupOffsets('g')
-      assert.equal(committed?.offset ?? 0, output.length)
-      if (workMs > 5000) t.todo('A slow handler that accesses its signal fails a transaction in onRevoked')
-      assert.equal(`${output}`, '0,1')
+      assert.equal(`${output}`, conduct === 'finishes' ? '0,1' : '0')
+      if (conduct === 'returns')
+        t.todo('A flush of a transaction commits the record of a handler that has returned early')
+      assert.equal(committed?.offset, output.length)
     }))
 }
 

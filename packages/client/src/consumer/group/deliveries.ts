@@ -55,7 +55,7 @@ export interface DeliveriesOptions {
   readonly fetcher: Fetcher
   readonly partitions: OwnedPartitions
   readonly session: SessionLease
-  readonly drainTimeoutMs: () => number
+  readonly drainTimeoutMs: number
   readonly batchRecordsMax: number
   readonly blockingRecords: BlockingRecords
   /** Called with an error that is fatal to the member. */
@@ -99,9 +99,10 @@ export class Deliveries {
       batchRecordsMax,
       drainTimeoutMs,
       isCalledBy: (delivery) => this.ofCaller?.delivery === delivery,
-      onAbandoned: (owned) => {
+      onAbandoned: ({ owned, lease, hasExpired }, offset) => {
         owned.isGoingBack = true
-        partitions.withAbandonedWork = owned
+        if (hasExpired) partitions.withAbandonedWork = owned
+        else if (!this.#reader.isKeyed) owned.progress.markReturned(lease, offset)
       },
     }
   }
@@ -254,6 +255,7 @@ export class Deliveries {
       void this.#releaseAfter(wait, batch)
       return null
     }
+    this.#partitions.discardReturned(owned)
     // A retried batch is not merged with further batches, so that its attempts can be counted.
     const isAlone = recordsMax === 0 || owned.progress.hasRest
     const due = isAlone ? batch : this.#fetcher.join(batch, recordsMax, { isWithinVisit })

@@ -15,12 +15,12 @@ import type { SessionLease } from './session-lease.ts'
 export interface DeliveryHost {
   readonly session: SessionLease
   readonly activeTime: ActiveTime
-  drainTimeoutMs(): number
+  readonly drainTimeoutMs: number
   readonly batchRecordsMax: number
   /** Whether the calling code is a handler of this delivery. */
   isCalledBy(delivery: Delivery): boolean
   /** Called when a handler or a loop body has returned from work that does not count as processed. */
-  onAbandoned(owned: OwnedPartition): void
+  onAbandoned(delivery: Delivery, nextOffset: number): void
 }
 
 interface Parts {
@@ -202,7 +202,7 @@ export class Delivery extends Work {
     const isAbandoned = this.#isDisowned || accessedSignal?.aborted === true
     // A void lease moves no offset, and the loss of a partition is reported separately.
     if (!isAbandoned || this.lease.state === 'void' || this.progress.isDeclared(nextOffset)) return true
-    this.#host.onAbandoned(this.owned)
+    this.#host.onAbandoned(this, nextOffset)
     return false
   }
 
@@ -268,7 +268,7 @@ export class Delivery extends Work {
 
   /** Interrupts the delivery, and aborts it after `drainTimeoutMs`. For a planned stop, during which the member still owns the partition. */
   drain(why: string): void {
-    const drainTimeoutMs = this.#host.drainTimeoutMs()
+    const { drainTimeoutMs } = this.#host
     // A handler that stops its own consumer in its last statement has finished, so it may return first.
     if (drainTimeoutMs === 0) return this.abort(why, { afterPromises: this.#host.isCalledBy(this) })
     this.progress.interrupt()

@@ -48,8 +48,6 @@ export const PROCESSING_TIMEOUT_MS = 300_000
 const COMMIT_INTERVAL_MS = 5_000
 /** The timeout for each step of leaving, in ms: finishing the handlers, the last commit, and the leave request. */
 const LEAVE_TIMEOUT_MS = 5_000
-/** The default drain if `onRevoked` may commit a transaction, in ms. One abandoned record would fail that whole transaction. */
-const COMMITTING_DRAIN_MS = LEAVE_TIMEOUT_MS
 /** How long handlers get to obey their signals if the deadline of `close` has ended their drain, in ms. */
 const AFTER_DRAIN_MS = 1_000
 
@@ -122,7 +120,7 @@ export class GroupMember implements CallHost {
       fetcher,
       partitions,
       session: this.session,
-      drainTimeoutMs: () => this.#drainTimeoutMs,
+      drainTimeoutMs: options.drainTimeoutMs ?? 0,
       batchRecordsMax: options.batchRecordsMax ?? Number.POSITIVE_INFINITY,
       blockingRecords,
       onError: (error) => void this.#end(error),
@@ -466,8 +464,9 @@ export class GroupMember implements CallHost {
   }
 
   async #awaitHandlers(awaited: readonly Delivery[], deadline: AbortSignal | undefined): Promise<void> {
+    const { drainTimeoutMs = 0 } = this.#options
     const settled = Promise.all(awaited.map((one) => Promise.race([one.owned.released(), one.blockedByLeave()])))
-    if (deadline === undefined) return await this.#bounded(() => settled, this.#drainTimeoutMs + LEAVE_TIMEOUT_MS)
+    if (deadline === undefined) return await this.#bounded(() => settled, drainTimeoutMs + LEAVE_TIMEOUT_MS)
     await unlessAborted(settled, deadline).catch(async () => {
       const draining = awaited.filter(({ hasEnded, isAborted }) => !hasEnded && !isAborted)
       for (const delivery of draining) delivery.abort('the consumer is stopping')
@@ -481,16 +480,8 @@ export class GroupMember implements CallHost {
    * resume a handler in the same task as the callback.
    */
   #beforeCallbacks(): Promise<void> | null {
-    return this.#mayCommitInCallback ? this.#client.ports.timers.sleep(0) : null
-  }
-
-  get #mayCommitInCallback(): boolean {
-    return this.#options.onRevoked !== undefined && this.#options.autoCommit === false
-  }
-
-  get #drainTimeoutMs(): number {
-    const mayTransact = this.#mayCommitInCallback && !this.deliveries.reader.isKeyed
-    return this.#options.drainTimeoutMs ?? (mayTransact ? COMMITTING_DRAIN_MS : 0)
+    const mayCommit = this.#options.onRevoked !== undefined && this.#options.autoCommit === false
+    return mayCommit ? this.#client.ports.timers.sleep(0) : null
   }
 
   /** Runs one step of the leave sequence, with a timeout. */

@@ -160,6 +160,11 @@ export class OwnedPartitions {
     this.handedOver ??= going.find((owned) => owned.progress.hasUncommittedRecords) ?? null
   }
 
+  /** Called when no transaction can include the work from which an aborted handler has returned any more. */
+  discardReturned(owned: OwnedPartition): void {
+    if (owned.progress.discardReturned()) this.withAbandonedWork = owned
+  }
+
   /** Removes stopped partitions immediately, so that their offsets can no longer be committed. Returns the removed partitions. */
   lose(lost: readonly OwnedPartition[]): readonly OwnedPartition[] {
     this.handOver(lost)
@@ -172,6 +177,7 @@ export class OwnedPartitions {
     if (gone.some((owned) => this.get(owned) === owned)) evictOldest(this.#former, FORMER_PARTITIONS_MAX)
     for (const owned of gone) {
       if (this.get(owned) !== owned) continue
+      this.discardReturned(owned)
       this.#byKey.delete(partitionKey(owned))
       const { isLost, group } = owned.progress
       this.#former.set(partitionKey(owned), { isLost, group })

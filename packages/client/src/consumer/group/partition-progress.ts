@@ -47,6 +47,8 @@ export class PartitionProgress {
   #leaderEpoch = -1
   /** The offset after the records yielded to a `for await` loop. They are marked as processed once the loop continues or commits. */
   #yielded: StoredOffset | null = null
+  /** The offset after the work from which a handler has returned although a planned stop had aborted it. */
+  #returned: StoredOffset | null = null
   /** An offset that is equivalent to the committed offset, because there are no records between the two. */
   #cleanOffset: number | null = null
   #hasRest = false
@@ -126,6 +128,7 @@ export class PartitionProgress {
     this.#doneOffset = offset
     this.#leaderEpoch = -1
     this.#yielded = null
+    this.#returned = null
     this.#hasRest = false
     this.group.clearInDoubt()
   }
@@ -223,6 +226,24 @@ export class PartitionProgress {
   /** Leaves the records yielded to a `for await` loop unprocessed. */
   discardYielded(): void {
     this.#yielded = null
+  }
+
+  markReturned({ leaderEpoch }: Lease, offset: number): void {
+    this.#returned = { offset, leaderEpoch }
+  }
+
+  /** Marks the returned work as processed. */
+  confirmReturned(): void {
+    this.#doneOffset = this.#returned?.offset ?? this.#doneOffset
+    this.#leaderEpoch = this.#returned?.leaderEpoch ?? this.#leaderEpoch
+    this.#returned = null
+  }
+
+  /** Leaves the returned work unprocessed. Returns whether there was any that the application has not committed meanwhile. */
+  discardReturned(): boolean {
+    const returned = this.#returned
+    this.#returned = null
+    return returned !== null && !this.isDeclared(returned.offset)
   }
 
   /** Whether the application has itself committed the records below this offset, or added them to a transaction that is still open. */
