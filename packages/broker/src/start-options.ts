@@ -127,6 +127,8 @@ export interface HeldBroker extends AsyncDisposable {
   partitions(): IteratorObject<Partition>
   signPrincipal(caller: ForwardedPrincipal): Buffer | null
   readonly listeners: readonly OpenListener[]
+  readonly auditTrail: ServiceTrail | null
+  readonly controllerConfig: BrokerConfig | null
 }
 
 /** A listener of a running broker. Its ports are the bound ones, and never 0. @internal */

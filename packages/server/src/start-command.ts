@@ -29,10 +29,10 @@ import {
 import { type IgnoredKey, parseMetadataStore } from '@ottla/config'
 import type { StoreThread } from '@ottla/metadata/thread'
 import { announceConsole } from './console-address.ts'
-import { duringStartup } from './held-broker.ts'
 import type { ServingBrokers } from './host/hosted-services.ts'
 import { ServiceHost } from './host/service-host.ts'
 import type { ServiceEntry } from './services.ts'
+import { servingBrokers } from './serving-brokers.ts'
 import {
   enabledServices,
   helpText,
@@ -106,7 +106,7 @@ async function run(
   // Print all lines in a single write, so that a parent process that has read the first line can also read the second.
   const lines = [`ready kafka://${started.bootstrap}`, ...(announcement === undefined ? [] : [announcement])]
   process.stdout.write(`${lines.join('\n')}\n`)
-  const brokers = servingBrokers(started)
+  const brokers = brokersOf(started)
   host.serve(brokers)
   try {
     using _ = services.some(({ name }) => name === 'console')
@@ -131,20 +131,20 @@ function logIgnored(settings: readonly IgnoredKey[], logger: Logger): void {
   }
 }
 
-function servingBrokers(started: Started): ServingBrokers {
+function brokersOf(started: Started): ServingBrokers {
   const { bootstrap } = started
   // A broker in a separate process has its own service host.
   if ('traffic' in started)
     return { bootstrap, port: null, traffic: started.traffic, listenerSettings: started.listenerSettings }
-  const brokers = 'brokers' in started ? started.brokers : [started]
+  return 'brokers' in started ? { ...servingBrokers(started.brokers), port: null } : servingBrokers([started])
+}
+
+/** Serves the console while a starting broker waits for `ottla cluster recover`, and lets a shutdown request interrupt the startup. */
+function duringStartup({ host, stopping }: StartContext): StartOptions {
   return {
-    bootstrap,
-    port: 'port' in started ? started.port : null,
-    listeners: () => brokers.flatMap(({ listeners }) => listeners),
-    traffic: async () => (await import('./supervisor/traffic-counts.ts')).trafficOf(brokers),
-    signPrincipal: (caller) => brokers[0]!.signPrincipal(caller),
-    auditTrail: () => brokers[0]!.auditTrail,
-    controllerConfig: () => brokers.find((broker) => broker.controllerConfig !== null)?.controllerConfig ?? null,
+    signal: stopping,
+    isShuttingDown: () => stopping.aborted,
+    onHold: (broker) => host.serve(servingBrokers([broker])),
   }
 }
 

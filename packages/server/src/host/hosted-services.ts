@@ -24,7 +24,7 @@ export interface ServingBrokers extends ServingAddresses {
   readonly traffic: () => Promise<Traffic>
   /** Signs a forwarded principal. Absent in the supervisor process, which runs no broker and serves only local callers. */
   readonly signPrincipal?: Broker['signPrincipal']
-  /** Absent in the supervisor process, and while the cluster is on hold. */
+  /** Absent in the supervisor process. Returns null while the cluster is on hold. */
   readonly auditTrail?: () => Broker['auditTrail']
   /** Returns the settings of the controller, if it is in this process. Absent where the balancer does not run. */
   readonly controllerConfig?: () => Broker['controllerConfig']

@@ -101,8 +101,9 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
     return await getOrInsert(this.#monitors, scope.brokerId, open).judge(scope)
   }
 
-  /** Called once the brokers are serving. */
+  /** Called when the brokers are serving or on hold. Only the first call counts, because the services keep its object. */
   serve(brokers: ServingBrokers): void {
+    if (this.#brokers !== null) return
     this.#brokers = brokers
     if (brokers.controllerConfig !== undefined) void this.#hostBalancer(brokers)
   }

@@ -17,11 +17,11 @@ import {
 } from '@ottla/base/process'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { Broker } from '@ottla/broker'
-import type { Retirement, StartOptions } from '@ottla/broker/options'
+import type { HeldBroker, Retirement, StartOptions } from '@ottla/broker/options'
 import { SharedStore } from '@ottla/metadata/shared'
-import { duringStartup } from '../held-broker.ts'
 import { ServiceHost } from '../host/service-host.ts'
 import { SERVICES } from '../services.ts'
+import { servingBrokers } from '../serving-brokers.ts'
 import { type Explanation, explained } from '../start-errors.ts'
 import { BrokerPages } from './broker-pages.ts'
 import type { FromBroker, HostRole, StartBroker, ToBroker } from './ipc-messages.ts'
@@ -68,12 +68,13 @@ async function run({
   }
   const services = SERVICES.filter((service) => serviceNames.includes(service.name))
   await using host = new ServiceHost({ ...given, ports }, services)
-  const startup = duringStartup({ host, stopping: stopping.signal })
+  const serve = (own: HeldBroker): void => host.serve({ ...servingBrokers([own]), traffic: traffic.all })
   const broker = await Broker.start({
     ...host.added({ ...given, ports }),
-    ...startup,
+    signal: stopping.signal,
+    isShuttingDown: () => stopping.signal.aborted,
     onHold: (held) => {
-      startup.onHold!(held)
+      serve(held)
       send({ type: 'on-hold' })
     },
     onListeners: ([first]) => send({ type: 'listener-settings', settings: [...first!.config.storedListenerSettings] }),
@@ -82,16 +83,7 @@ async function run({
   traffic.count(broker)
   const { bootstrap, port, httpPort, ignoredSettings } = broker
   send({ type: 'ready', ready: { bootstrap, port, httpPort, ignoredSettings } })
-  const signPrincipal: Broker['signPrincipal'] = (caller) => broker.signPrincipal(caller)
-  host.serve({
-    bootstrap,
-    port,
-    listeners: () => broker.listeners,
-    traffic: traffic.all,
-    signPrincipal,
-    auditTrail: () => broker.auditTrail,
-    controllerConfig: () => broker.controllerConfig,
-  })
+  serve(broker)
   try {
     logger.info(`Stopping: ${await Promise.race([stopped.promise, broker.failed])}`, { event: 'server.stopping' })
   } finally {
