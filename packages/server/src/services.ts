@@ -22,8 +22,8 @@ export interface ServiceEntry {
   /** The settings of other services that this service also reads. The service receives them under their full names. */
   readonly sharedSettings?: readonly string[]
   /**
-   * Whether producers and consumers depend on the service. If so, its thread parses the connections that begin with a request to it. If
-   * not, its thread has a lower CPU priority than the broker.
+   * Whether producers and consumers depend on the service. If so, every listener serves it, and its thread parses the connections that
+   * begin with a request to it. If not, its thread has a lower CPU priority than the broker.
    */
   readonly isOnDataPath?: boolean
   readonly load: () => Promise<{ readonly service: Service }>

@@ -7,6 +7,7 @@
  * - Without any token, a service admits the callers that its entry names.
  * - On a loopback address, anonymous callers must use a host name that another site cannot rebind to this machine.
  * - With OpenID Connect, browsers sign in on the listeners that accept the provider's tokens.
+ * - On a separate inter-broker listener, every caller acts with its own address and credentials, even the holder of a signed token.
  * - A plaintext `--http` address serves no service if all listeners use TLS.
  */
 import { parseRequiredClaims, type RequiredClaims } from '@ottla/base'

@@ -250,6 +250,8 @@ export class CallerClients implements AsyncDisposable {
     const isNamedByCertificate = caller !== null && caller.principal !== null
     // It is safe to present the client certificate with SASL, because the permissions then come from the SASL user.
     const isCertified = isNamedByCertificate || sasl !== undefined
+    // On the inter-broker listener, ACLs may trust the address of this machine.
+    const isRequired = isNamedByCertificate || this.#address.isInterBroker === true
     return await openClient({
       bootstrap: this.#address.bootstrap,
       clientId: `ottla-${this.#service}`,
@@ -257,7 +259,7 @@ export class CallerClients implements AsyncDisposable {
       ...this.#address.clientOptions,
       ports: { network: isCertified ? this.#certifiedNetwork : this.#network },
       ...(sasl && { sasl }),
-      ...(caller && { caller: { signed: Buffer.from(caller.signed), isRequired: isNamedByCertificate } }),
+      ...(caller && { caller: { signed: Buffer.from(caller.signed), isRequired } }),
     })
   }
 

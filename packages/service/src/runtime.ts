@@ -251,7 +251,8 @@ export class ServiceRuntime implements AsyncDisposable {
   ): Promise<T> {
     const { login, grant } = await this.#admit(request, { rules, signal })
     // The holders of signed tokens share one client, so that a thousand browsers need no thousand connections to each broker.
-    const caller = grant !== null && request.caller?.principal == null ? null : (request.caller ?? null)
+    const sharesClient = grant !== null && request.caller?.principal == null && rules.cluster.isInterBroker !== true
+    const caller = sharesClient ? null : (request.caller ?? null)
     const user = { login, caller }
     const bearer = login !== null && 'token' in login ? login : null
     let opened: Promise<Client> | null = null

@@ -79,6 +79,8 @@ export interface ClusterAddress {
   readonly lacksPasswords?: boolean
   /** Present if the listener accepts OAUTHBEARER. `userClaim` is the claim from which the brokers take the user's name. */
   readonly oauth?: { readonly userClaim: string } | undefined
+  /** Whether this is the inter-broker listener, and there are others. No caller borrows a user or the broker's address there. */
+  readonly isInterBroker?: boolean
   /** Null if the listener has no TLS. */
   readonly tls: ClientTls | null
   /**

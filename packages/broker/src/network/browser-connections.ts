@@ -16,8 +16,6 @@ const BROWSER_CONNECTIONS_MAX = 2000
 /** The response body if there is no console. */
 export const NO_CONSOLE =
   'This port is for Kafka clients. The web console is part of `ottla start`, unless --no-console is set.\n'
-export const ONLY_FOR_BROKERS =
-  'This port is for brokers only (inter.broker.listener.name). The web console is on the client port.\n'
 
 export interface BrowserConnection {
   readonly socket: Socket
@@ -36,8 +34,8 @@ export type HttpOwner = (connection: Required<BrowserConnection> & { readonly be
 export type FindHttpOwner = (begin: Buffer) => Promise<HttpOwner | null>
 
 export class BrowserConnections implements Disposable {
-  /** A string is sent as a fixed response body that explains why HTTP is not served. A change applies to new connections. */
-  handler: HttpHandler | string
+  /** A string is sent as a fixed response body that explains why HTTP is not served. */
+  readonly #handler: HttpHandler | string
   readonly #findOwner: FindHttpOwner | undefined
   readonly #open = new Set<Socket>()
   /** The connections that another thread serves, under its own limit. */
@@ -45,7 +43,7 @@ export class BrowserConnections implements Disposable {
   #http: Promise<HttpConnections> | null = null
 
   constructor(handler: HttpHandler | string, findOwner?: FindHttpOwner) {
-    this.handler = handler
+    this.#handler = handler
     this.#findOwner = findOwner
   }
 
@@ -64,9 +62,9 @@ export class BrowserConnections implements Disposable {
     this.#open.add(socket)
     // Connections accumulate above the limit only while code is being loaded.
     if (this.#open.size > 2 * BROWSER_CONNECTIONS_MAX) return socket.destroy()
-    if (typeof this.handler !== 'string')
-      return void this.#serve({ socket, begin, principal, closed: close }, this.handler)
-    socket.write([notFound(this.handler)])
+    if (typeof this.#handler !== 'string')
+      return void this.#serve({ socket, begin, principal, closed: close }, this.#handler)
+    socket.write([notFound(this.#handler)])
     socket.end()
   }
 

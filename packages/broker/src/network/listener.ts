@@ -15,7 +15,7 @@ import { ANONYMOUS, ClientIdentity } from '../handlers/request/client-identity.t
 import type { Authorizer } from '../security/authorizer.ts'
 import type { SaslMechanism } from '../security/sasl/mechanism.ts'
 import { AcceptQueue } from './accept-queue.ts'
-import { BrowserConnections, type FindHttpOwner, NO_CONSOLE, ONLY_FOR_BROKERS } from './browser-connections.ts'
+import { BrowserConnections, type FindHttpOwner, NO_CONSOLE } from './browser-connections.ts'
 import { ClientConnection, type ClientConnectionOptions } from './connection.ts'
 import type { ConnectionLimits } from './connection-limits.ts'
 import type { Arrival } from './connection-rates.ts'
@@ -212,9 +212,6 @@ export class BrokerListener implements AsyncDisposable {
         this.#connections.delete(left)
         const principal = client.principal === ANONYMOUS ? null : client.principal
         const closed = (): void => limits.left(socket.remoteAddress, this.name)
-        // Whether this listener is only for brokers changes when the others are removed.
-        const { http } = this.#options
-        if (http !== undefined) this.#browsers.handler = config().isOnlyForBrokers(this.name) ? ONLY_FOR_BROKERS : http
         this.#browsers.take({ socket, begin, principal, closed })
       },
     })

@@ -38,6 +38,8 @@ const MEDIA_TYPE = 'application/vnd.schemaregistry.v1+json'
 const BUSY: readonly number[] = [408, 425, 429]
 /** The maximum response size, which is enough for the names of several hundred thousand subjects. */
 const REPLY_BYTES_MAX = 32 * 1024 * 1024
+/** Matches a body that is one line of text, as a broker or a proxy sends it, but no HTML page. */
+const PLAIN_REASON = /^([^<\p{C}]{1,300}?)\.?$/u
 
 type JsonObject = Readonly<Record<string, unknown>>
 
@@ -141,7 +143,8 @@ function parseReply({ status, body }: HttpReply, { loginAdvice }: RegistryAddres
   const parsed = jsonOf(body)
   if (status === 200 && parsed !== null) return parsed
   const { message, error_code: errorCode }: JsonObject = isObject(parsed) ? parsed : {}
-  const reason = typeof message === 'string' ? `: ${message}` : ''
+  const given = parsed === null ? PLAIN_REASON.exec(body.trim())?.[1] : message
+  const reason = typeof given === 'string' ? `: ${given}` : ''
   const advice = status === 401 && loginAdvice !== undefined ? `. ${loginAdvice}` : ''
   const text = `The registry responded with ${status}${reason}${advice}`
   // A server that is not a registry responds with a plain 404. A registry always includes an error code, even for an invalid id or

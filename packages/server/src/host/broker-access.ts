@@ -98,10 +98,9 @@ export class BrokerAccess implements Disposable {
   }
 
   #newAddresses(): Addresses {
-    const forClients = this.#listeners.filter(({ name, config }) => !config.isOnlyForBrokers(name))
     return {
       cluster: this.#clusterForOthers(),
-      listeners: Object.fromEntries(forClients.map(({ name }) => [name, this.#clusterAt(this.#named(name))])),
+      listeners: Object.fromEntries(this.#listeners.map(({ name }) => [name, this.#clusterAt(this.#named(name))])),
     }
   }
 
@@ -124,6 +123,7 @@ export class BrokerAccess implements Disposable {
     const isShown = !hasSasl(listener) || wantsCertificate(config, listener)
     return {
       ...this.#addressesOf(listener),
+      ...(config.isOnlyForBrokers(listener.name) && { isInterBroker: true }),
       mechanisms: passwordMechanisms(config, listener),
       plainUsers: plainUsers(config, listener),
       lacksPasswords: lacksPasswords(config, listener),

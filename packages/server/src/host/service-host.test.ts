@@ -182,19 +182,6 @@ test('the console follows certificates and listeners that change dynamically', a
   assert.equal((await httpGet(added, '/api/v1/topics', ALICE)).body, '[]')
 })
 
-test('the console is not served on the inter-broker listener', async () => {
-  const settings = {
-    listeners: 'INSIDE://127.0.0.1:0,OUTSIDE://127.0.0.1:0',
-    'listener.security.protocol.map': 'INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT',
-    'inter.broker.listener.name': 'INSIDE',
-  }
-  await using opened = await withConsole(settings, {})
-  const { broker, serve } = opened
-  serve()
-  const { status, body } = await httpGet(broker.port, '/')
-  assert.deepEqual([status, body.slice(0, 29)], [404, 'This port is for brokers only'])
-})
-
 test('a listener that requires client certificates authenticates the browser by its certificate', async () => {
   const [ann, stranger] = [selfSigned('ann'), selfSigned('stranger')]
   const settings = {

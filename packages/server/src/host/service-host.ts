@@ -43,6 +43,11 @@ const NOT_SERVING: HttpResponse = {
   body: '{"message":"The broker is starting or stopping"}\n',
 }
 
+const NOT_ON_THIS_PORT = text(
+  404,
+  'This is the inter-broker listener, which serves only the schema registry and the gateway. The web console is on the other listeners.\n',
+)
+
 const THIS_MACHINE = ['127.0.0.1', '::1']
 /** Matches the path in the request line. A connection whose first read does not contain the whole path is parsed by the broker's thread. */
 const REQUEST_PATH = /^[A-Z]+ ([^ ?]+)[ ?]/
@@ -166,9 +171,11 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   }
 
   async #dispatch(request: ServiceRequest, gone: AbortSignal): Promise<HttpResponse> {
+    const found = serviceAt(this.#services, request.url)
+    // Each request is checked, because a connection that began with the registry may continue with the console.
+    if (found?.service.isOnDataPath !== true && this.#isInterBroker(request)) return NOT_ON_THIS_PORT
     const page = request.listener && OPERATIONAL_RESPONSES.get(request.url.split('?', 1)[0]!)
     if (page) return page
-    const found = serviceAt(this.#services, request.url)
     if (found === null) return text(404, NO_CONSOLE)
     const { service, url } = found
     const respond = (): Promise<HttpResponse> => this.#forward(service, { request: { ...request, url }, gone })
@@ -178,6 +185,12 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
       originsIn(configFor(this.#options).config.text(`${service.name}.allowed.origins`) ?? ''),
     )
     return await respondToWebApp(request, { origins, respond })
+  }
+
+  #isInterBroker({ listener }: ServiceRequest): boolean {
+    if (listener === undefined) return false
+    const { config } = this.#brokers?.listeners?.()[0] ?? configFor(this.#options)
+    return config.isOnlyForBrokers(listener)
   }
 
   async #forward(

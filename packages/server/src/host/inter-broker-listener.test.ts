@@ -1,0 +1,130 @@
+/** The services on an inter-broker listener that is not the only one. Its callers get no more than it gives them over Kafka's protocol. */
+import assert from 'node:assert/strict'
+import { Agent, type IncomingMessage, request } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { test } from 'node:test'
+import { NodeNetwork } from '@ottla/base/network'
+import { selfSigned, testClientTls } from '@ottla/base/testing/certificates.ts'
+import { securedNetwork, type TlsIdentity } from '@ottla/base/tls'
+import { Broker } from '@ottla/broker'
+import { httpSendOn } from '@ottla/broker/testing/http-get.ts'
+import { openClient } from '@ottla/client'
+import { createAcls, createTopics } from '@ottla/client/admin'
+import { gatewayToken } from '@ottla/client/gateway-token'
+import { SchemaRegistry } from '@ottla/client/registry'
+import { SERVICES } from '../services.ts'
+import { servingBrokers } from '../serving-brokers.ts'
+import { ServiceHost } from './service-host.ts'
+
+const SECRET = 's'.repeat(32)
+const SIGNED = `Bearer ${gatewayToken({ secret: SECRET, expiresInMs: 3_600_000, write: ['orders'] })}`
+const REGISTER = '/registry/subjects/orders-value/versions'
+const PRODUCE = '/topics/orders/records'
+const BODY = JSON.stringify({ schema: '"string"' })
+const basic = (user: string): string => `Basic ${btoa(`${user}:pw`)}`
+
+/** Only `writer` may write to `orders`, and only from 127.0.0.1. The other listener has SASL, and the super user `admin`. */
+async function start(protocol: string, { writer, ...more }: Record<string, string>) {
+  const settings = {
+    listeners: 'OUTSIDE://127.0.0.1:0,INSIDE://127.0.0.1:0',
+    'listener.security.protocol.map': `OUTSIDE:SASL_PLAINTEXT,INSIDE:${protocol}`,
+    'inter.broker.listener.name': 'INSIDE',
+    'sasl.enabled.mechanisms': 'PLAIN',
+    'listener.name.outside.plain.sasl.jaas.config': 'a.PlainLoginModule required user_admin="pw";',
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'super.users': 'User:admin;User:broker',
+    ...more,
+  }
+  await using stack = new AsyncDisposableStack()
+  const host = new ServiceHost({ settings }, SERVICES)
+  const broker = stack.use(await Broker.start(host.added({ storage: 'memory', settings })))
+  stack.use(host).serve(servingBrokers([broker]))
+  const sasl = { mechanism: 'PLAIN', username: 'admin', password: 'pw' } as const
+  await using admin = await openClient({ bootstrap: broker.bootstrap, sasl })
+  await createTopics(admin, [{ name: 'orders', partitions: 1 }])
+  const orders = { resourceType: 'topic', resourceName: 'orders', patternType: 'literal' } as const
+  await createAcls(admin, [
+    { ...orders, principal: `User:${writer}`, host: '127.0.0.1', operation: 'write', permission: 'allow' },
+  ])
+  const port = broker.listeners[1]!.bindPort
+  const agent = stack.adopt(new Agent({ keepAlive: true, maxSockets: 1 }), (one) => one.destroy())
+  const post = async (path: string, { authorization = '', localAddress = '127.0.0.1' } = {}) => {
+    const headers = { 'content-type': 'application/json', ...(authorization && { authorization }) }
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      request({ host: '127.0.0.1', port, path, method: 'POST', headers, agent, localAddress }, resolve)
+        .on('error', reject)
+        .end(BODY)
+    })
+    return `${response.statusCode} ${await text(response)}`
+  }
+  return Object.assign(stack.move(), { port, post })
+}
+
+test('serves the registry and the gateway, but not the console, even on their connection, and the client says why', async () => {
+  await using inside = await start('PLAINTEXT', { writer: 'ANONYMOUS' })
+  for (const path of [REGISTER, PRODUCE]) assert.match(await inside.post(path), /^200/)
+  for (const path of ['/', '/api/v1/topics', '/ready'])
+    assert.match(await inside.post(path), /^404 This is the inter-broker listener/)
+  const withoutPath = new SchemaRegistry({ url: `http://127.0.0.1:${inside.port}` })
+  await assert.rejects(withoutPath.register('a', { schema: '"int"' }), /404: This is the inter-broker listener/)
+})
+
+const HAS_ADDRESSES = { skip: process.platform !== 'linux' && 'needs a second loopback address' }
+
+test("no caller gets the ACLs of the broker's address, or the users of another listener", HAS_ADDRESSES, async () => {
+  const opened = {
+    'gateway.jwt.secret': SECRET,
+    'gateway.jwt.user.info': 'admin:pw',
+    'registry.allow.anonymous': 'true',
+  }
+  await using inside = await start('PLAINTEXT', { writer: 'ANONYMOUS', ...opened })
+  const localAddress = '127.0.0.2'
+  assert.match(await inside.post(PRODUCE, { authorization: SIGNED }), /^200/)
+  assert.match(await inside.post(PRODUCE, { authorization: SIGNED, localAddress }), /^403/)
+  assert.match(await inside.post(PRODUCE), /^401/)
+  for (const authorization of ['', basic('admin')])
+    assert.match(await inside.post(REGISTER, { authorization, localAddress }), /^403/)
+})
+
+test('with SASL, it admits only its own users, and no signed token', async () => {
+  await using inside = await start('SASL_PLAINTEXT', {
+    writer: 'ann',
+    'sasl.mechanism.inter.broker.protocol': 'PLAIN',
+    'listener.name.inside.plain.sasl.jaas.config':
+      'a.PlainLoginModule required username="ann" password="pw" user_ann="pw" user_bob="pw";',
+    'gateway.jwt.secret': SECRET,
+    'gateway.jwt.user.info': 'ann:pw',
+  })
+  for (const path of [REGISTER, PRODUCE]) {
+    const replies = ['', ...['admin', 'bob', 'ann'].map(basic)].map((authorization) =>
+      inside.post(path, { authorization }),
+    )
+    assert.deepEqual(
+      (await Promise.all(replies)).map((reply) => reply.slice(0, 3)),
+      ['401', '401', '403', '200'],
+    )
+  }
+  assert.match(await inside.post(PRODUCE, { authorization: SIGNED }), /^403 .*use another listener/)
+})
+
+test("with TLS, no caller gets the permissions of the broker's certificate", async () => {
+  const [own, ann, bob] = ['broker', 'ann', 'bob'].map((name) => selfSigned(name))
+  await using inside = await start('SSL', {
+    writer: 'ann',
+    'ssl.keystore.type': 'PEM',
+    'ssl.keystore.key': own!.key,
+    'ssl.keystore.certificate.chain': own!.chain,
+    'ssl.truststore.type': 'PEM',
+    'ssl.truststore.certificates': own!.chain + ann!.chain + bob!.chain,
+    'ssl.client.auth': 'requested',
+    'ssl.principal.mapping.rules': 'RULE:^CN=(.*?),.*$/$1/',
+  })
+  for (const path of [REGISTER, PRODUCE]) {
+    const statusOf = async (identity: TlsIdentity | null) => {
+      const network = securedNetwork(new NodeNetwork(), testClientTls(own!, { identity }))
+      const header = 'Content-Type: application/json'
+      return (await httpSendOn(network, { port: inside.port, method: 'POST', path, header, body: BODY })).status
+    }
+    assert.deepEqual(await Promise.all([null, bob!, ann!].map(statusOf)), [403, 403, 200])
+  }
+})
