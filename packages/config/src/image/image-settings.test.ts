@@ -165,3 +165,32 @@ test("stray variables of Bitnami's change neither the security nor the retention
   assert.deepEqual(derive(both).warnings, ['KAFKA_TLS_CLIENT_AUTH is overridden by ssl.client.auth'])
   assert.equal(derive({ ...both, ...stray }).settings['log.retention.hours'], '1')
 })
+
+const STRAY_LIMITS: [key: string, text: string, ofFiles: Texts, applies: boolean][] = [
+  ['log.retention.hours', '-1', {}, true],
+  ['log.retention.hours', '169', {}, true],
+  ['log.retention.hours', '167', {}, false],
+  ['log.retention.hours', 'forever', {}, false],
+  ['log.retention.minutes', '10081', {}, true],
+  ['log.retention.ms', '604799999', {}, false],
+  ['log.retention.ms', '7200000', { 'log.retention.hours': '1' }, true],
+  ['log.retention.ms', '9999999999', { 'log.retention.hours': '-1' }, false],
+  ['log.retention.ms', '7200000', { 'log.retention.hours': '1', 'log.retention.minutes': '121' }, false],
+  ['log.retention.bytes', '9999999999', {}, false],
+  ['log.retention.time.basis', 'append', {}, true],
+  ['log.cleaner.delete.retention.ms', '86400001', {}, true],
+  ['offsets.retention.minutes', '43200', {}, true],
+  ['offsets.retention.minutes', '-1', {}, false],
+  ['log.local.retention.ms', '-1', {}, false],
+  ['log.cleanup.policy', 'compact', {}, false],
+]
+
+test("a stray variable of Bitnami's applies if it keeps records longer, and is reported otherwise", () => {
+  for (const [key, text, ofFiles, applies] of STRAY_LIMITS) {
+    const { settings, warnings } = derive(
+      { [`KAFKA_CFG_${key.toUpperCase().replaceAll('.', '_')}`]: text },
+      { ofFiles },
+    )
+    assert.deepEqual([settings, warnings.length], applies ? [{ [key]: text }, 0] : [{}, 1], `${key}=${text}`)
+  }
+})

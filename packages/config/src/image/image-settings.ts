@@ -5,6 +5,8 @@
  */
 import { jaasFileOf, parseJaas, parseJaasFile } from '@ottla/base'
 import { type EnvironmentSettings, isOfService, settingsFromEnvironment } from '../environment.ts'
+import { BROKER_KEYS } from '../tables.ts'
+import { violation } from '../values.ts'
 import { addCertificates, addListenerDefaults, addUsers, mountedFile, OF_SECURED_LISTENERS } from './bitnami.ts'
 import { Draft, type ImageSources } from './draft.ts'
 
@@ -24,6 +26,12 @@ const LOGIN_MODULES: Readonly<Record<string, string>> = {
   'SCRAM-SHA-512': 'ScramLoginModule',
   GSSAPI: 'Krb5LoginModule',
 }
+/** The settings of the retention time, in their order of precedence. */
+const RETENTION_UNITS_MS = new Map([
+  ['log.retention.ms', 1],
+  ['log.retention.minutes', 60_000],
+  ['log.retention.hours', 3_600_000],
+])
 
 export function imageSettings(sources: ImageSources): ImageSettings {
   const draft = new Draft(sources)
@@ -64,6 +72,7 @@ function addVariables(
   const entries = Object.entries(environment)
   const usual = Object.fromEntries(entries.filter(([name]) => !name.startsWith(BITNAMI_PREFIX)))
   const own = settingsFromEnvironment(usual, foreignSettings)
+  const inForce = { ...draft.sources.ofFiles, ...own.settings, ...draft.sources.ofArguments }
   const others = [...own.others]
   const misspelt = new Map(own.misspelt)
   for (const [name, text] of entries) {
@@ -82,12 +91,27 @@ function addVariables(
     if ((other ?? text) !== text)
       reports.push(`${name} is overridden by ${plain} or the settings file: remove one of them`)
     // A stray variable, which the service's own image has ignored, must not delete records.
-    else if (!isBitnami && /retention|cleanup/.test(key))
+    else if (!isBitnami && /retention|cleanup/.test(key) && !retainsAsLong(key, text, inForce))
       draft.warnings.push(`${name} ${ONLY_FOR_BITNAMI}. Use ${plain}`)
     else draft.settings[key] = text
   }
   Object.assign(draft.settings, own.settings)
   return { others, misspelt }
+}
+
+/**
+ * Whether a limit keeps everything that the settings in force keep. No cleanup policy does, because compaction deletes records too. Local
+ * retention only chooses where records are.
+ */
+function retainsAsLong(key: string, text: string, inForce: ImageSources['ofFiles']): boolean {
+  const definition = BROKER_KEYS.get(key)
+  if (definition === undefined || violation(definition, text) !== null || key.startsWith('log.local.')) return false
+  if (key === 'log.retention.time.basis') return true
+  const limitOf = (name: string, value: string | null): number =>
+    Number(value) < 0 ? Number.POSITIVE_INFINITY : Number(value) * (RETENTION_UNITS_MS.get(name) ?? 1)
+  const synonyms = RETENTION_UNITS_MS.has(key) ? [...RETENTION_UNITS_MS.keys()] : [key]
+  const present = synonyms.find((name) => inForce[name]) ?? synonyms.at(-1)!
+  return limitOf(key, text) >= limitOf(present, inForce[present] ?? BROKER_KEYS.get(present)!.defaultValue)
 }
 
 /** As in Kafka, the file applies to each mechanism that has no `sasl.jaas.config`. */
