@@ -56,6 +56,15 @@ export interface Serving
   readonly httpPort: number | null
 }
 
+/**
+ * The lazy APIs that a controlled shutdown and `ottla cluster restart` need. A broker process in a cluster loads them at startup, because
+ * an upgrade may have replaced their files by then.
+ */
+const RESTART_APIS: ReadonlySet<string> = new Set([
+  ...['Envelope', 'PrepareLeaderTransfer', 'ElectLeaders', 'DescribeCluster', 'DescribeQuorum', 'DescribeRevision'],
+  ...['DescribeConfigs', 'DescribeLogDirs', 'ListPartitionReassignments', 'DescribeTaskFailures', 'DescribeLoad'],
+])
+
 interface Run {
   readonly loaded: LoadedConfig
   readonly ports: BrokerPorts
@@ -89,6 +98,8 @@ export async function startServing(options: StartOptions, run: Run): Promise<Ser
   if (storage.copy !== null) storage.copy.onStalled = () => parts.controller.resign()
   if (users.length > 0)
     await lifetime.step(addFirstUsers(users, { ...ports, store: storage.store, watcher: parts.watcher }))
+  if (ports.schedulerStats !== undefined && storage.store.isShared)
+    await lifetime.step(parts.requests.preload(RESTART_APIS))
   const serving = await bind(parts, options, run)
   parts.audit?.checkLevel()
   const registration = await lifetime.step(register(parts, options))

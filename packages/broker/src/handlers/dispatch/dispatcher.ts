@@ -263,6 +263,11 @@ export class RequestDispatcher {
     return this.#splitter.limit
   }
 
+  /** Loads the handlers of these APIs before their first request. */
+  async preload(apis: ReadonlySet<string>): Promise<void> {
+    for (const route of this.#routes) if (route?.served === null && apis.has(route.api.name)) await this.#load(route)
+  }
+
   async #load(route: Route): Promise<void> {
     try {
       route.served = await route.load!()
