@@ -28,6 +28,14 @@ groups:
           summary: "{{ $value }} brokers cannot reach the metadata store"
           action: Check etcd or PostgreSQL, and the network. Meanwhile no leader can fail over, and no topic can be changed.
           runbook: docs/reference/problems.md#the-metadata-store-is-down
+      - alert: OttlaEtcdMemberDown
+        expr: max by (job) (ottla_background_task_failures{task="metadata-member"} > 0) unless on (job) ottla_background_task_failures{task="metadata-store"} > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Members of etcd that are down: {{ $value }}"
+          action: Run "ottla top" for the address. Start or replace the member before you stop another machine.
+          runbook: docs/reference/problems.md#a-member-of-etcd-is-down
       - alert: OttlaClusterOnHold
         expr: max(ottla_cluster_on_hold) > 0
         labels: { severity: page }
@@ -192,8 +200,12 @@ groups:
           summary: "Group {{ $labels.consumergroup }} lags by {{ $value | humanizeDuration }}"
           action: Add consumers to the group, or find out why its consumers are slow.
           runbook: docs/operate/troubleshooting.md#consumer-lag
+      # A group that is catching up steadily only gets the ticket above.
       - alert: OttlaGroupVeryLate
-        expr: max without (instance, broker, pod) (last_over_time(ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"}[2m])) > 900
+        expr: >-
+          max without (instance, broker, pod) (last_over_time(ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"}[2m])) > 900
+          unless ignoring (instance, broker, pod, verdict) (last_over_time(ottla_group_verdict{verdict="catching-up"}[2m])
+          unless ignoring (instance, broker, pod, verdict) last_over_time(ottla_group_verdict{verdict=~"behind|stuck|stopped"}[3m]))
         for: 5m
         labels: { severity: page }
         annotations:
@@ -210,6 +222,22 @@ groups:
           summary: "Group {{ $labels.consumergroup }} has committed an offset beyond the end of a partition"
           action: Stop its consumers, and reset its offsets. Otherwise it may skip records.
           runbook: docs/operate/troubleshooting.md#reset-consumer-group-offsets
+      - alert: OttlaGroupRecordsExpired
+        expr: max by (job, subject) (ottla_problem{kind="group-records-expired"})
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Records were deleted before group {{ $labels.subject }} consumed them"
+          action: Run "ottla top" for the topic. Raise its retention, and produce the records again if you need them.
+          runbook: docs/reference/problems.md#records-have-expired-unread
+      - alert: OttlaGroupUnsubscribed
+        expr: max by (job, subject) (last_over_time(ottla_problem{kind="group-unsubscribed"}[2m]))
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Group {{ $labels.subject }} has offsets for a topic that none of its members consumes"
+          action: Start the missing consumers. If the group has left the topic, run "ottla group delete-offsets".
+          runbook: docs/reference/problems.md#a-group-has-left-a-topic
       - alert: OttlaHealthUnknown
         expr: max by (job, part) (ottla_health_unknown) > 0
         for: 10m
@@ -257,7 +285,7 @@ groups:
           action: Run "ottla cluster balancer" for the reason and the remedy.
           runbook: docs/operate/balancer.md
       - alert: OttlaBackgroundTaskFailing
-        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|expired-records|clock|certificate-renewal|certificate-expiry|disk-forecast|process-stall|strays"} > 0 unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0
+        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|expired-records|clock|certificate-renewal|certificate-expiry|disk-forecast|process-stall|strays"} > 0 unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -279,6 +307,14 @@ groups:
           summary: Records that are older than their topic's retention have arrived on {{ $labels.instance }}
           action: See the topic in "ottla top" or in the console. Set its retention.time.basis=append, and produce any deleted records again.
           runbook: docs/operate/storage.md#backfills
+      - alert: OttlaClientTooOld
+        expr: max by (job) (ottla_background_task_failures{task="outdated-client"}) > 0
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The requests of a client are too old, so its records may be lost"
+          action: Run "ottla top" for its id and address. Upgrade it, or set its Kafka version to 0.11 or later.
+          runbook: docs/reference/problems.md#a-client-is-too-old
       - alert: OttlaMirrorStopped
         expr: ottla_mirror_failed_partitions > 0
         for: 1m

@@ -117,6 +117,10 @@ export interface ProblemValues {
   /** A group, and the age of its oldest waiting record. */
   readonly group?: string
   readonly minutes?: number
+  /** The number of offsets whose records were deleted before the group consumed them. */
+  readonly expired?: number
+  /** Set if no member of the group consumes the topic. */
+  readonly unsubscribed?: true
 }
 
 /** The rates per second over the last few seconds. A rate is null until it has been measured. */
@@ -277,6 +281,10 @@ export interface GroupSummary {
   readonly keepsUp?: boolean
   /** The partitions in which the group makes no progress, while a record has waited for over 5 minutes. Absent if there are none. */
   readonly stuck?: readonly { readonly topic: string; readonly partition: number }[]
+  /** The topics whose records were deleted before the group consumed them, with the number of offsets. Absent if there are none. */
+  readonly expired?: readonly { readonly topic: string; readonly offsets: number }[]
+  /** The topics with old records that no member of the running group consumes. Only `lag` includes them. Absent if there are none. */
+  readonly unsubscribed?: readonly string[]
 }
 
 /**

@@ -24,6 +24,7 @@ import {
   type Frame,
   type RequestDispatcher,
 } from '../handlers/dispatch/dispatcher.ts'
+import { ReportedClientError } from '../handlers/dispatch/outdated-clients.ts'
 import {
   expectsNoResponse,
   isServedBeforeFin,
@@ -394,7 +395,7 @@ export class ClientConnection {
       if (hold) this.#holdUntil(hold)
     } catch (error) {
       this.#complete(slot, null)
-      this.#reject(errorMessageOf(error))
+      this.#reject(errorMessageOf(error), { isLogged: !(error instanceof ReportedClientError) })
     }
     return this.#acceptsNext()
   }
@@ -613,10 +614,10 @@ export class ClientConnection {
     return true
   }
 
-  #reject(reason: string): void {
+  #reject(reason: string, { isLogged = true } = {}): void {
     // As in Kafka, a client that does not attempt to authenticate is counted as a failed authentication.
     if (this.#authenticator?.isOpen === true) this.#options.identified?.(false, 'SASL')
-    this.#logRejected(reason)
+    if (isLogged) this.#logRejected(reason)
     this.#ending = true
     this.#endWhenDrained()
   }

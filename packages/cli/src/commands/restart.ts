@@ -4,7 +4,13 @@ import type { Client } from '@ottla/client'
 import { listBrokers } from '@ottla/client/admin'
 import { HOST_ID_STEP } from '@ottla/config'
 import { brokerHosts } from '@ottla/insight/cluster'
-import { type Replication, readReplication, shortfallsOf, unavoidableShortfalls } from '@ottla/insight/restart'
+import {
+  type Replication,
+  readReplication,
+  shortfallsOf,
+  storeWarnings,
+  unavoidableShortfalls,
+} from '@ottla/insight/restart'
 import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError } from '../exit-codes.ts'
@@ -36,22 +42,37 @@ export async function canStop(
   const judge = (replication: Replication) =>
     shortfallsOf(replication, brokers.some((id) => replication.alive.has(id)) ? brokers : [], { allowsUnavailable })
   const onWaiting = async (obstacle: string) => context.streams.writeError(`Waiting: ${obstacle}\n`)
-  const shortfalls =
+  const reading =
     timeoutMs === undefined
-      ? judge(await readReplication(client, { signal, isConfirmed: true }))
+      ? await readReplication(client, { signal, isConfirmed: true })
       : await waitForCluster(
           (replication) => {
             const found = judge(replication)
             const isFinal = found.length === 0 || found.some(({ isUnavoidable }) => isUnavoidable)
-            return isFinal ? { result: found } : { obstacle: shortfallText(brokers, found) }
+            return isFinal ? { result: replication } : { obstacle: shortfallText(brokers, found) }
           },
           { client, signal, timeoutMs, onWaiting },
         )
+  const shortfalls = judge(reading)
+  const warnings = await storeWarnings(client, reading, { signal })
   const rows = shortfalls.map((one) => [one.topic, one.partition, one.left, one.needed, one.awaited.join(',') || null])
-  if (options.json === true) await print(context, json({ brokers, canStop: rows.length === 0, partitions: shortfalls }))
-  else if (rows.length === 0) await print(context, `Yes: ${brokersText(brokers)} can stop now\n`)
-  else await print(context, table(['TOPIC', 'PARTITION', 'LEFT IN SYNC', 'MINIMUM', 'WAITS FOR'], rows))
+  if (options.json === true)
+    await print(
+      context,
+      json({ brokers, canStop: rows.length === 0, partitions: shortfalls, ...(warnings.length > 0 && { warnings }) }),
+    )
+  else if (rows.length === 0)
+    await print(context, `Yes: ${brokersText(brokers)} can stop now\n${warningsText(warnings)}`)
+  else
+    await print(
+      context,
+      table(['TOPIC', 'PARTITION', 'LEFT IN SYNC', 'MINIMUM', 'WAITS FOR'], rows) + warningsText(warnings),
+    )
   if (rows.length > 0) throw new CommandError(`Not now: ${shortfallText(brokers, shortfalls)}`)
+}
+
+function warningsText(warnings: readonly string[]): string {
+  return warnings.map((warning) => `Warning: ${warning}\n`).join('')
 }
 
 interface RestartOptions extends StopOptions {
@@ -76,7 +97,8 @@ export async function restart(context: CommandContext, ids: readonly number[], o
   const omitted = ids.length > 0 ? [] : registered.map(({ nodeId }) => nodeId).filter((id) => !planned.includes(id))
   const omission = omitted.length === 0 ? '' : `Not running, and so left out: ${brokersText(omitted)}.\n`
   const unavailable = unavailableRows(steps, replication)
-  await print(context, planText(steps, { replication, unavailable }) + omission)
+  const warnings = warningsText(await storeWarnings(client, replication, { signal }))
+  await print(context, planText(steps, { replication, unavailable }) + omission + warnings)
   if (unavailable.length > 0 && !allowsUnavailable)
     throw new CommandError('Nothing was restarted. Add replicas to these topics, or pass --allow-unavailable')
   if (!execute)

@@ -103,14 +103,26 @@ export const chinese: Texts = {
       message: `Broker ${broker} 的后台任务 ${task} 失败：${reason}`,
       advice: task === 'link' ? '请运行 ottla link describe。' : '请查看该 broker 的日志。',
     }),
-    'group-stuck': ({ group, topic }) => ({
-      message: `消费组“${group}”在主题“${topic}”上没有进展。`,
-      advice: '请检查消费者是否在运行，以及其日志中是否有反复失败的消息。',
-    }),
-    'group-late': ({ group, minutes }) => ({
-      message: `消费组“${group}”落后 ${minutes} 分钟。`,
-      advice: '请增加消费者，或查明它们变慢的原因。',
-    }),
+    'group-stuck': ({ group, topic, unsubscribed }) =>
+      unsubscribed
+        ? {
+            message: `消费组“${group}”有主题“${topic}”的 offset，但没有成员订阅该主题。`,
+            advice: '请启动缺少的消费者。如果消费组已不再使用该主题，请运行 ottla group delete-offsets。',
+          }
+        : {
+            message: `消费组“${group}”在主题“${topic}”上没有进展。`,
+            advice: '请检查消费者是否在运行，以及其日志中是否有反复失败的消息。',
+          },
+    'group-late': ({ group, minutes, topic, expired }) =>
+      expired === undefined
+        ? {
+            message: `消费组“${group}”落后 ${minutes} 分钟。`,
+            advice: '请增加消费者，或查明它们变慢的原因。',
+          }
+        : {
+            message: `主题“${topic}”中最多 ${expired} 条消息在消费组“${group}”读取之前已被删除。`,
+            advice: '请延长保留时间，必要时重新发送这些消息。如果接受丢失，请运行 ottla group reset-offsets。',
+          },
     'group-ahead': ({ group }) => ({
       message: `消费组“${group}”提交的 offset 超出了分区末尾，可能会跳过消息。`,
       advice: '请停止它的消费者，然后运行 ottla group reset-offsets。',

@@ -32,6 +32,8 @@ const CONDITIONS: ReadonlyMap<string, Finding['severity']> = new Map([
   ['certificate-expiry', 'error'],
   ['certificate-renewal', 'warning'],
   ['disk-forecast', 'warning'],
+  ['metadata-member', 'warning'],
+  ['outdated-client', 'warning'],
   ['process-stall', 'warning'],
   ['strays', 'warning'],
 ])
@@ -93,14 +95,14 @@ function* missingBrokers({ topics, brokers, hosts = [] }: Found): Generator<Find
   }
 }
 
-function* unresponsiveBrokers({ silent }: Found): Generator<Finding> {
+function* unresponsiveBrokers({ silent, failures = [] }: Found): Generator<Finding> {
   if (silent.length === 0) return
   const broker = silent.join(', ')
+  const when = failures.some(({ task }) => task === 'metadata-store') ? 'when the metadata store is back' : 'shortly'
   yield {
     severity: 'error',
     message: `${silent.length === 1 ? 'Broker' : 'Brokers'} ${broker} ${silent.length === 1 ? 'is' : 'are'} not responding.`,
-    advice:
-      'Check its host, network, advertised.listeners and log. The other brokers will take over its partitions shortly.',
+    advice: `Check its host, network, advertised.listeners and log. The other brokers will take over its partitions ${when}.`,
     page: '/brokers',
     code: 'brokers-silent',
     values: { broker },
@@ -250,11 +252,17 @@ function brokersWithOfflineLogs(topics: readonly TopicDescription[]): number[] {
 /** Yields one problem per failing task, even if the task fails on several brokers or for several resources. */
 function* failingTasks({ failures = [] }: Found): Generator<Finding> {
   const withoutStore = new Set(failures.flatMap(({ task, nodeId }) => (task === 'metadata-store' ? [nodeId] : [])))
-  // Retention pauses because of the store's outage, and needs no remedy of its own.
-  const causes = failures.filter(({ task, nodeId }) => task !== 'log-deletion' || !withoutStore.has(nodeId))
+  // These follow from the store's outage, and need no remedy of their own.
+  const symptoms = ['log-deletion', 'metadata-member']
+  const causes = failures.filter(({ task, nodeId }) => !symptoms.includes(task) || !withoutStore.has(nodeId))
   for (const [task, all] of Map.groupBy(causes, (failure) => failure.task)) {
     const { nodeId, subject, message } = all[0]!
     const durationMs = Math.max(...all.map((one) => one.durationMs))
+    if (task === 'metadata-member') {
+      for (const [member, own] of Map.groupBy(all, (one) => one.subject))
+        yield { ...conditionOf(task, own), subject: `etcd member ${member}`, durationMs: own[0]!.durationMs }
+      continue
+    }
     if (CONDITIONS.has(task)) {
       yield { ...conditionOf(task, all), durationMs }
       continue

@@ -1,9 +1,10 @@
 /** Gives each problem of a cluster its kind, its subject and its start, which stay the same while its message changes. */
 import type { Problem, ProblemCode } from '../views.ts'
 
-/** A problem as it is detected. It has a kind and a start only if its code does not imply them. */
+/** A problem as it is detected. It has a kind, a subject and a start only if its code does not imply them. */
 export type Finding = Omit<Problem, 'kind' | 'subject' | 'sinceMs'> & {
   readonly kind?: string
+  readonly subject?: string
   readonly durationMs?: number
 }
 
@@ -28,7 +29,7 @@ export class ProblemHistory {
     const since = new Map<string, number | null>()
     const problems = findings.map(({ durationMs, ...finding }) => {
       const { kind = KINDS[finding.code] ?? finding.code } = finding
-      const subject = subjectOf(finding)
+      const subject = finding.subject ?? subjectOf(finding)
       const key = `${kind} ${subject}`
       const seenMs = this.#since === null || this.#since.has(key) ? (this.#since?.get(key) ?? null) : nowMs
       since.set(key, seenMs)

@@ -7,7 +7,14 @@ import { RESPONSE_MS_MAX } from '../cluster/log-directories.ts'
 import { inParallel } from '../in-parallel.ts'
 import type { Group, GroupProblem, GroupSummary, RecordsInFlight, Subtopology } from '../views.ts'
 import { GROUP_MS_MAX, type GroupAccess, groupLags, type LagQuery, type PartitionLag } from './group-lag.ts'
-import { groupProblems, isStuck, keepsUpWithOldRecords } from './group-problems.ts'
+import {
+  groupProblems,
+  isStuck,
+  keepsUpWithOldRecords,
+  LATE_SECONDS,
+  leftTopics,
+  withBacklog,
+} from './group-problems.ts'
 import { describeApplication } from './streams-application.ts'
 import { uncommittedPartitions } from './uncommitted-partitions.ts'
 import { groupVerdict } from './verdict.ts'
@@ -49,7 +56,7 @@ export async function groupStats(access: GroupAccess, names: readonly string[]):
 
 /** What the metrics show of a group. */
 export interface JudgedGroup extends GroupSummary {
-  readonly problem: GroupProblem | null
+  readonly problems: readonly GroupProblem[]
   /** The known lags in records, by `PARTITION TOPIC`. */
   readonly lags: Readonly<Record<string, number>>
   readonly lacksLeader: boolean
@@ -63,7 +70,7 @@ export async function judgeGroups(access: GroupAccess, names: readonly string[])
     ...summary,
     // Alerts on the age must not fire for a share group's delayed records.
     ...(summary.protocol === 'share' && { lagSeconds: null }),
-    problem: groupProblems([summary], access.client.ports.clock.wallMs())[0] ?? null,
+    problems: groupProblems([summary], access.client.ports.clock.wallMs()),
     lags: Object.fromEntries(
       partitions.flatMap(({ topic, partition, lag }) => (lag === null ? [] : [[`${partition} ${topic}`, lag]])),
     ),
@@ -101,7 +108,11 @@ async function allPartitions(
 ): Promise<PartitionLag[]> {
   if (committed instanceof Error) throw committed
   const all = [...committed, ...(await uncommittedPartitions(access, { group, committed }))]
-  return all.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1))
+  return all.sort(byPartition)
+}
+
+function byPartition(a: PartitionLag, b: PartitionLag): number {
+  return a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1
 }
 
 /**
@@ -126,7 +137,7 @@ export async function describe(access: GroupAccess, name: string): Promise<Group
   ])
   const lags = await allPartitions(access, group!, allLags.get(name)!)
   const withUnknownLag = new Set(lags.filter(({ lag }) => lag === null).map(({ topic }) => topic))
-  const shrinking = shrinkingOf(lags)
+  const { current, left, shrinking } = progressOf(group!, lags)
   const owners = new Map(
     group!.members.flatMap(({ memberId, assignment }) =>
       assignment.map(({ topic, partition }) => [`${partition} ${topic}`, memberId]),
@@ -140,12 +151,14 @@ export async function describe(access: GroupAccess, name: string): Promise<Group
     memberList: group!.members.map(({ memberId: id, clientId, host, assignment }) => {
       return { id, clientId, host, partitions: assignment.length }
     }),
-    offsets: lags.map(({ topic, partition, committed, end, lag, verdict, unknown }) => {
-      const memberId = owners.get(`${partition} ${topic}`) ?? null
-      const judged = { verdict: groupVerdict([verdict], shrinking), ...(unknown && { unknown }) }
-      const records = inFlight === null ? {} : { inFlight: inFlight.get(`${partition} ${topic}`) ?? null }
-      return { topic, partition, committed, end, lag, memberId, ...judged, ...records }
-    }),
+    offsets: [...current, ...left]
+      .sort(byPartition)
+      .map(({ topic, partition, committed, end, lag, verdict, unknown }) => {
+        const memberId = owners.get(`${partition} ${topic}`) ?? null
+        const judged = { verdict: groupVerdict([verdict], shrinking), ...(unknown && { unknown }) }
+        const records = inFlight === null ? {} : { inFlight: inFlight.get(`${partition} ${topic}`) ?? null }
+        return { topic, partition, committed, end, lag, memberId, ...judged, ...records }
+      }),
   }
 }
 
@@ -162,14 +175,28 @@ async function recordsInFlight({ client }: GroupAccess, name: string): Promise<R
   return new Map(records.map(({ topic, partition, ...counts }) => [`${partition} ${topic}`, counts]))
 }
 
-function summaryOf(
-  { groupId: name, state, type, members }: GroupDescription,
-  lags: readonly PartitionLag[],
-): GroupSummary {
-  const known = lags.flatMap(({ lag }) => (lag === null ? [] : [lag]))
+/** Separates the partitions that the group consumes from those of the topics that it has left, which say nothing about its progress. */
+function progressOf(
+  group: GroupDescription,
+  all: readonly PartitionLag[],
+): Record<'current' | 'left', readonly PartitionLag[]> & { readonly shrinking: number | null } {
+  const topics = leftTopics(group, all)
+  const { current = [], left = [] } = Object.groupBy(all, ({ topic }) => (topics.has(topic) ? 'left' : 'current'))
+  const shrinking = shrinkingOf(current)
+  return {
+    current: withBacklog(current, shrinking),
+    left: left.map((one) => (one.verdict === 'not-reached' ? { ...one, verdict: 'stopped' } : one)),
+    shrinking,
+  }
+}
+
+function summaryOf(group: GroupDescription, all: readonly PartitionLag[]): GroupSummary {
+  const { groupId: name, state, type, members } = group
+  const { current: lags, left, shrinking } = progressOf(group, all)
+  const known = all.flatMap(({ lag }) => (lag === null ? [] : [lag]))
   const waiting = lags.flatMap(({ waitingMs }) => (waitingMs === null ? [] : [waitingMs]))
   const verdicts = lags.map(({ verdict }) => verdict)
-  const unknownPartitions = lags.length - known.length
+  const unknownPartitions = all.length - known.length
   // A lower bound of 0 says nothing, but would look like a group that has caught up.
   const bound = (value: number, isComplete: boolean): number | null =>
     value > 0 || (isComplete && lags.length > 0) ? value : null
@@ -178,9 +205,17 @@ function summaryOf(
     unknownPartitions === 0,
   )
   const waitingMs = waiting.reduce((longest, one) => Math.max(longest, one), 0)
-  const shrinking = shrinkingOf(lags)
   const verdict = groupVerdict(verdicts, shrinking)
   const stuck = lags.filter(isStuck).map(({ topic, partition }) => ({ topic, partition }))
+  const unread = left.filter((one) => (one.waitingMs ?? 0) > LATE_SECONDS * 1000 || one.expired !== undefined)
+  const expired = Array.from(
+    Map.groupBy(
+      lags.filter((one) => one.expired !== undefined),
+      ({ topic }) => topic,
+    ),
+    ([topic, own]) => ({ topic, offsets: own.reduce((sum, one) => sum + one.expired!, 0) }),
+  )
+  const backlog = lags.reduce((sum, one) => sum + (one.lag ?? 0), 0)
   const isEstimable = verdict === 'catching-up' && lag !== null && shrinking !== null && shrinking > 0
   return {
     name,
@@ -193,7 +228,9 @@ function summaryOf(
     ...(unknownPartitions > 0 && { unknownPartitions }),
     ...(keepsUpWithOldRecords(lags) && { keepsUp: true }),
     ...(stuck.length > 0 && { stuck }),
-    ...(isEstimable ? { caughtUpSeconds: Math.round(lag / shrinking / 1000) } : {}),
+    ...(expired.length > 0 && { expired }),
+    ...(unread.length > 0 && { unsubscribed: [...new Set(unread.map(({ topic }) => topic))] }),
+    ...(isEstimable ? { caughtUpSeconds: Math.round(backlog / shrinking / 1000) } : {}),
   }
 }
 

@@ -48,6 +48,8 @@ export interface PartitionLag {
   readonly shrinking: number | null
   /** How far the committed offset has advanced in the last minute. Absent without a commit history. */
   readonly consumedInMinute?: number
+  /** The number of offsets after the committed one whose records have been deleted. Absent if there are none. */
+  readonly expired?: number
 }
 
 export interface LagQuery {
@@ -159,15 +161,28 @@ async function withHealth({ client, memory }: GroupAccess, rows: readonly Commit
       return { ...fields, end: null, lag, waitingMs: null, verdict: null, unknown: 'no-leader', shrinking: null }
     const commits = history?.get(group)?.get(`${partition} ${topic}`) ?? []
     const earlier = commits.findLast(({ atMs }) => atMs <= nowMs - MINUTE_MS) ?? commits[0]
+    const health = judgements.get(row) ?? CAUGHT_UP
+    const expired = expiredOf(row)
     return {
       ...fields,
       ...(earlier && { consumedInMinute: committed - earlier.offset }),
       end: endOffset,
       lag: Math.max(0, lag),
-      ...(judgements.get(row) ?? CAUGHT_UP),
+      ...health,
+      ...(expired > 0 && { expired }),
+      ...(expired > 0 && health.verdict === 'fine' && { verdict: row.hasMembers ? 'behind' : 'stopped' }),
       shrinking: shrinking.get(row) ?? null,
     }
   })
+}
+
+/**
+ * The lag counts only retained records, so the rest of the distance to the end has been deleted. A single offset is no evidence: it is
+ * usually the marker of the last transaction. The lag of a share group also omits completed records.
+ */
+function expiredOf({ offset, endOffset, lag, commits }: CommittedRow): number {
+  const deleted = endOffset - offset - lag!
+  return commits && offset >= 0 && deleted > 1 ? deleted : 0
 }
 
 function needsHistory(oldest: RecordTime, nowMs: number): boolean {

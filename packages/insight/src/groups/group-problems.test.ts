@@ -3,14 +3,15 @@ import { test } from 'node:test'
 import { systemClock } from '@ottla/base/time'
 import { Broker } from '@ottla/broker'
 import { openClient } from '@ottla/client'
-import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
+import { alterGroupOffsets, createTopics, deleteRecords } from '@ottla/client/admin'
 import { GroupConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import { lastHour } from '../cluster/last-hour.ts'
 import { ClusterMemory } from '../cluster-memory.ts'
 import type { GroupSummary } from '../views.ts'
 import { judgeGroups } from './describe-groups.ts'
-import { groupProblems } from './group-problems.ts'
+import type { PartitionLag } from './group-lag.ts'
+import { groupProblems, isStuck, withBacklog } from './group-problems.ts'
 
 const MINUTE_MS = 60_000
 const stuck = [{ topic: 't', partition: 0 }]
@@ -20,7 +21,7 @@ const PROBLEMS: [group: Partial<GroupSummary>, problem: string | null][] = [
   [{ lagSeconds: 301 }, 'warning group-late'],
   [{ lagSeconds: 901 }, 'error group-late'],
   [{ lagSeconds: 901, keepsUp: true }, null],
-  [{ lagSeconds: 901, verdict: 'catching-up' }, 'error group-late'],
+  [{ lagSeconds: 901, verdict: 'catching-up' }, 'warning group-late'],
   [{ lagSeconds: 900, stuck }, 'warning group-stuck'],
   [{ lagSeconds: 901, name: 'mails.retry-dead' }, null],
   [{ lagSeconds: 901, protocol: 'share' }, null],
@@ -60,7 +61,8 @@ async function open(stack: AsyncDisposableStack) {
   const judge = async (access = { client, memory }) => {
     const judged = await judgeGroups(access, ['billing', 'mails.retry-dead'])
     return judged.map(
-      ({ lagSeconds, problem }) => `${Math.floor(lagSeconds! / 60)} min, ${problem?.severity ?? 'no problem'}`,
+      ({ lagSeconds, problems: [problem] }) =>
+        `${Math.floor(lagSeconds! / 60)} min, ${problem?.severity ?? 'no problem'}`,
     )
   }
   return { client, memory, old, judge, send: (minutes: number) => producer.send('orders', old(minutes)) }
@@ -104,7 +106,7 @@ test('a member that holds an old record, and has never committed, is a problem',
   const [judged] = await judgeGroups({ client, memory }, ['new'])
   assert.deepEqual([judged!.members, judged!.unknownPartitions, judged!.verdict], [1, 1, null])
   t.todo('A group that is stuck before its first commit fires no alert')
-  assert.notEqual(judged!.problem, null)
+  assert.notDeepEqual(judged!.problems, [])
 })
 
 test('a record with a future timestamp has waited since it was first seen', async () => {
@@ -143,4 +145,58 @@ test('the last hour counts each record once, in the minute of its timestamp', as
     groups.map(({ name, history }) => [name, history.partitions[0]!.lag.at(-1)]),
     [['billing', 4]],
   )
+})
+
+for (const protocol of ['classic', 'consumer'] as const) {
+  test(`a ${protocol} group is not late in a topic that it has left, until it stops`, async () => {
+    await using stack = new AsyncDisposableStack()
+    const { client, memory, send } = await open(stack)
+    await send(20)
+    await createTopics(client, [{ name: 'orders-v2', partitions: 2 }])
+    const judge = async () => {
+      const { verdict, lag, lagSeconds, problems } = (await judgeGroups({ client, memory }, ['billing']))[0]!
+      return [verdict, lag, lagSeconds! > 0, ...problems.map(({ severity, kind }) => `${severity} ${kind}`)]
+    }
+    {
+      await using consumer = await GroupConsumer.join(client, { group: 'billing', topics: ['orders-v2'], protocol })
+      await consumer.ready()
+      assert.deepEqual(await judge(), ['fine', 1, false, 'warning group-unsubscribed'])
+    }
+    assert.deepEqual(await judge(), ['stopped', 1, true, 'error group-stuck'])
+  })
+}
+
+test('records that were deleted unread are a problem beside the lag, until the group commits after them', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { client, memory, send } = await open(stack)
+  await Promise.all([20, 20, 20, 20].map(send))
+  const place = { topic: 'orders', partition: 1 }
+  const judgeWithout = async (offset: number) => {
+    await deleteRecords(client, [{ ...place, offset }])
+    const { verdict, expired, problems } = (await judgeGroups({ client, memory }, ['billing']))[0]!
+    return [verdict, expired?.[0]?.offsets, ...problems.map(({ kind }) => kind)]
+  }
+  assert.deepEqual(await judgeWithout(2), ['stopped', 2, 'group-stuck', 'group-records-expired'])
+  assert.deepEqual(await judgeWithout(4), ['stopped', 4, 'group-records-expired'])
+  // This is where a consumer stands if the last offset is a transaction's marker.
+  await alterGroupOffsets(client, 'billing', { offsets: [{ ...place, offset: 3 }] })
+  assert.deepEqual(await judgeWithout(4), ['fine', undefined])
+})
+
+const BACKLOGS: [verdicts: PartitionLag['verdict'][], shrinking: number | null, isStuck: boolean][] = [
+  [['catching-up', 'not-reached'], 1, false],
+  [['catching-up', 'stuck'], 1, false],
+  [['catching-up', 'not-reached'], 0, true],
+  [['catching-up', 'not-reached'], null, true],
+  [['catching-up', 'stuck'], -1, true],
+  [['fine', 'stuck'], 1, true],
+  [['stopped', 'stopped'], 1, true],
+]
+
+test('a partition that waits for its turn in a shrinking backlog is not stuck', () => {
+  const row = { group: 'g', topic: 't', committed: 0, end: 9, lag: 9, waitingMs: 20 * MINUTE_MS, shrinking: 0 }
+  for (const [verdicts, shrinking, expected] of BACKLOGS) {
+    const partitions = verdicts.map((verdict, partition) => ({ ...row, partition, verdict }))
+    assert.equal(withBacklog(partitions, shrinking).some(isStuck), expected, `${verdicts} at ${shrinking}`)
+  }
 })

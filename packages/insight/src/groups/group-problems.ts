@@ -1,4 +1,5 @@
 /** Decides which groups are a problem. deploy/monitoring/alerts.yml has the same two limits. This module has no side effects. */
+import type { GroupDescription } from '@ottla/client/admin'
 import type { GroupProblem, GroupProblemCode, GroupSummary } from '../views.ts'
 import type { PartitionLag } from './group-lag.ts'
 
@@ -8,6 +9,33 @@ export const VERY_LATE_SECONDS = 900
 /** The lag of `QUEUE.retry-dead` is the number of a queue's dead jobs, which wait for an operator by design. */
 export function isExpectedToLag(group: string): boolean {
   return group.endsWith('.retry-dead')
+}
+
+/**
+ * Returns the topics that a running group has left: it has offsets for them, but no member is assigned one of their partitions, or commits
+ * there. The assignments are complete only while the group is stable.
+ */
+export function leftTopics(
+  { state, members }: Pick<GroupDescription, 'state' | 'members'>,
+  partitions: readonly PartitionLag[],
+): ReadonlySet<string> {
+  const assigned = members.flatMap(({ assignment }) => assignment)
+  if (state !== 'Stable' || assigned.length === 0 || members.some((one) => one.assignmentError !== null))
+    return new Set()
+  const advancing = partitions.filter(({ consumedInMinute = 0 }) => consumedInMinute > 0)
+  const used = new Set([...assigned, ...advancing].map(({ topic }) => topic))
+  return new Set(partitions.map(({ topic }) => topic)).difference(used)
+}
+
+/**
+ * A consumer may work through a backlog one partition at a time. So while the group's total lag shrinks, the partitions that it has not
+ * reached are catching up too. Java's consumer keeps committing their offsets, so they look stuck while another one is catching up.
+ */
+export function withBacklog(partitions: readonly PartitionLag[], shrinking: number | null): readonly PartitionLag[] {
+  if (shrinking === null || shrinking <= 0) return partitions
+  const isBusy = partitions.some(({ verdict }) => verdict === 'catching-up')
+  const waits = ({ verdict }: PartitionLag): boolean => verdict === 'not-reached' || (verdict === 'stuck' && isBusy)
+  return partitions.map((one) => (waits(one) ? { ...one, verdict: 'catching-up' } : one))
 }
 
 /** Whether the group's offset does not advance, although a record has waited for longer than a restart or a rebalance takes. */
@@ -25,11 +53,46 @@ export function keepsUpWithOldRecords(partitions: readonly PartitionLag[]): bool
   return old.length > 0 && old.every(({ lag, consumedInMinute = 0 }) => lag! <= consumedInMinute)
 }
 
-/** Returns at most one problem for each group, the longest wait first. */
+/** Returns the problems of the groups, the longest wait first. */
 export function groupProblems(groups: readonly GroupSummary[], nowMs: number): GroupProblem[] {
   return groups
     .toSorted((a, b) => (b.lagSeconds ?? 0) - (a.lagSeconds ?? 0))
-    .flatMap((group) => problemOf(group, nowMs) ?? [])
+    .flatMap((group) => [problemOf(group, nowMs), ...offsetProblems(group)].filter((one) => one !== null))
+}
+
+/** These kinds borrow the nearest code, because programs switch over the released codes. */
+function* offsetProblems({ name, expired = [], unsubscribed = [] }: GroupSummary): Generator<GroupProblem> {
+  if (isExpectedToLag(name)) return
+  const shared = {
+    severity: 'warning',
+    subject: name,
+    sinceMs: null,
+    page: `/groups/${encodeURIComponent(name)}`,
+  } as const
+  const more = ({ length }: readonly unknown[]): string => (length === 1 ? '' : ` and ${length - 1} more`)
+  if (expired.length > 0) {
+    const { topic } = expired[0]!
+    const count = expired.reduce((sum, { offsets }) => sum + offsets, 0)
+    yield {
+      ...shared,
+      kind: 'group-records-expired',
+      message: `Group "${name}" has lost up to ${count} records of topic ${topic}${more(expired)}, which were deleted unread.`,
+      advice:
+        'Raise the retention, and produce them again if you need them. To accept the loss, run: ottla group reset-offsets',
+      code: 'group-late',
+      values: { group: name, minutes: 0, topic, expired: count },
+    }
+  }
+  if (unsubscribed.length === 0) return
+  const topic = unsubscribed[0]!
+  yield {
+    ...shared,
+    kind: 'group-unsubscribed',
+    message: `Group "${name}" has offsets for topic ${topic}${more(unsubscribed)}, to which none of its members subscribes.`,
+    advice: 'Start the missing consumers. If the group has left the topic, run: ottla group delete-offsets',
+    code: 'group-stuck',
+    values: { group: name, minutes: 0, topic, unsubscribed: true },
+  }
 }
 
 function problemOf(
@@ -42,7 +105,7 @@ function problemOf(
   const minutes = Math.floor(seconds / 60)
   const problem = (code: GroupProblemCode, message: string, advice: string): GroupProblem => ({
     kind: code,
-    severity: isLate && seconds > VERY_LATE_SECONDS ? 'error' : 'warning',
+    severity: isLate && seconds > VERY_LATE_SECONDS && verdict !== 'catching-up' ? 'error' : 'warning',
     subject: name,
     sinceMs: code === 'group-ahead' ? null : nowMs - seconds * 1000,
     message,

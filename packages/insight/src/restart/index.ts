@@ -1,7 +1,7 @@
 /** The entry point for planned restarts: whether brokers may stop, whether they have stopped, and whether they are back. */
 
 export { ProcessWatch } from './process-watch.ts'
-export { HiddenTopicsError, readReplication } from './read-replication.ts'
+export { HiddenTopicsError, readReplication, storeWarnings } from './read-replication.ts'
 export {
   laggingOn,
   type Replicated,

@@ -165,3 +165,18 @@ function nullIfUnsupported(error: unknown): null {
   if (error instanceof UnsupportedVersionError) return null
   throw error
 }
+
+/** Returns a message for each member of the metadata store that some broker reports as down. Never rejects. */
+export async function storeWarnings(
+  client: Client,
+  { alive, unresponsive }: Replication,
+  { signal }: Pick<Call, 'signal'>,
+): Promise<string[]> {
+  const failuresOf = async (nodeId: number) => {
+    const call = { api: DescribeTaskFailures, request: {}, reads: true, nodeId }
+    const response = await adminRequest(client, call, { signal, timeoutMs: RESPONSE_MS_MAX }).catch(() => null)
+    return response?.failures.filter(({ task }) => task === 'metadata-member') ?? []
+  }
+  const all = (await Promise.all(Array.from(alive.difference(unresponsive), failuresOf))).flat()
+  return [...new Map(all.map(({ subject, message }) => [subject, message])).values()]
+}

@@ -28,6 +28,7 @@ import { ETCD_LEASES } from './etcd/etcd-leases.ts'
 import * as api from './etcd/etcd-messages.ts'
 import { isCompacted, REQUEST_MS_MAX, Requests } from './etcd/etcd-requests.ts'
 import { type GuardedWatchOptions, guardedWatch } from './etcd/guarded-watch.ts'
+import { watchMembers } from './etcd/member-watch.ts'
 import { PermanentErrors } from './etcd/permanent-errors.ts'
 import { Level } from './etcd/revisions.ts'
 import { Leases } from './leases/leases.ts'
@@ -116,14 +117,18 @@ export class EtcdStore implements MetadataStore {
     })
   }
 
-  /** Checks etcd's version and the user's permissions, and starts monitoring etcd's alarms. */
+  /** Checks etcd's version and the user's permissions, and starts monitoring etcd's alarms and members. */
   async check(): Promise<void> {
     const { compacts, logger } = this.#options
     await checkAccess(this.#channel, { root: this.#root, compacts, logger })
     await this.#requests.revision()
     this.#permanentErrors.readSucceeded()
     this.#leases.prepare()
-    this.#background = Promise.all([this.#permanentErrors.watchAlarms(), this.#requests.followNames()])
+    this.#background = Promise.all([
+      this.#permanentErrors.watchAlarms(),
+      this.#requests.followNames(),
+      watchMembers(this.#options, this.#disposed.signal),
+    ])
   }
 
   async read(prefix: string, options: { signal?: AbortSignal } = {}): Promise<Snapshot> {

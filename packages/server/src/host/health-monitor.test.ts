@@ -4,9 +4,9 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { HealthMonitor } from './health-monitor.ts'
 
-const FINE = { verdict: 'fine', lagSeconds: 0, lags: {}, problem: null, lacksLeader: false, isUnread: false }
+const FINE = { verdict: 'fine', lagSeconds: 0, lags: {}, problems: [], lacksLeader: false, isUnread: false }
 const PROBLEM = { kind: 'group-stuck', severity: 'error', subject: 'a', sinceMs: 5_000 }
-const STUCK = { ...FINE, verdict: 'stuck', lagSeconds: 999, problem: PROBLEM, stuck: [{ topic: 't', partition: 1 }] }
+const STUCK = { ...FINE, verdict: 'stuck', lagSeconds: 999, problems: [PROBLEM], stuck: [{ topic: 't', partition: 1 }] }
 const OF_STUCK = [
   'ottla_problem{kind="group-stuck",severity="error",subject="a"} 1',
   'ottla_problem_start_time_seconds{kind="group-stuck",severity="error",subject="a"} 5',

@@ -165,11 +165,11 @@ export class HealthMonitor {
     const [verdicts, stuck]: [Sample[], Sample[]] = [[], []]
     for (const consumergroup of names) {
       const { last = null, hasFailed = false } = this.#groups.get(consumergroup) ?? {}
-      const shown = hasFailed && last?.problem == null ? null : last
+      const shown = hasFailed && !hasLagProblem(last) ? null : last
       verdicts.push([{ consumergroup, verdict: shown?.verdict ?? 'unknown' }, 1])
       // A group that awaits its first judgement gets no estimate, which starts at 0, and would end its alerts after each restart.
       if (shown !== null || !hasFailed) lags.set(consumergroup, shown ?? { lagSeconds: null, lags: {} })
-      if (shown?.problem != null) problems.push(shown.problem)
+      problems.push(...(last?.problems ?? []))
       for (const { topic, partition } of shown?.stuck ?? [])
         stuck.push([{ consumergroup, topic, partition: `${partition}` }, 1])
     }
@@ -197,6 +197,11 @@ export class HealthMonitor {
  */
 function outcomeOf(found: JudgedGroup | undefined, last: JudgedGroup | null): Outcome<JudgedGroup> {
   const hasFailed =
-    found === undefined || (found.problem === null && (found.isUnread || (found.lacksLeader && last?.problem != null)))
+    found === undefined || (!hasLagProblem(found) && (found.isUnread || (found.lacksLeader && hasLagProblem(last))))
   return { last: hasFailed ? last : found, hasFailed }
+}
+
+/** A group with only expired or leftover offsets may have a good verdict, which a failed judgement must withdraw. */
+function hasLagProblem(group: JudgedGroup | null): boolean {
+  return group?.problems.some(({ kind }) => kind !== 'group-records-expired' && kind !== 'group-unsubscribed') === true
 }

@@ -32,6 +32,7 @@ import { type ClientIdentity, ClientRequestContext } from '../request/client-ide
 import { ConnectionCloseError, type Handled, type LazyApi, type ServedApi } from '../request/handler.ts'
 import type { AuditedRequests } from './audited-requests.ts'
 import { ChangeLog, isChange } from './change-log.ts'
+import { OutdatedClients, ReportedClientError } from './outdated-clients.ts'
 import { RateLimitedLog } from './rate-limited-log.ts'
 import { RejectionLog, type TopicNameOf } from './rejection-log.ts'
 import { RequestQuotas } from './request-quotas.ts'
@@ -138,6 +139,7 @@ export class RequestDispatcher {
   readonly #rejections: RejectionLog
   /** Logs unexpected errors. The log is rate-limited, because a client can trigger such errors with malformed requests. */
   readonly #errorLog: RateLimitedLog
+  readonly #outdated: OutdatedClients
   readonly #changes: ChangeLog
   readonly #audit: DispatcherOptions['audit']
   /** Null if quotas are not enforced. */
@@ -154,6 +156,7 @@ export class RequestDispatcher {
     this.#logger = options.logger
     this.#rejections = new RejectionLog(options)
     this.#errorLog = new RateLimitedLog(options, 'failed requests')
+    this.#outdated = new OutdatedClients(options)
     this.#changes = new ChangeLog(options)
     this.#quotas = options.quotas === undefined ? null : new RequestQuotas(options.quotas)
     this.#splitter = new RequestSplitter(options)
@@ -194,7 +197,7 @@ export class RequestDispatcher {
     const unsupported = this.#unknownApiVersions(reader)
     if (unsupported) return unsupported
     const header = readRequestHeader(reader, this.#flexibleOf)
-    const route = this.#route(header)
+    const route = this.#route(header, client)
     const request = this.#read(route.api, header.apiVersion, reader)
     if (frame.isPipelined && !route.pipelining?.mayFollow(request)) {
       throw new Error(`${route.api.name} requests cannot be pipelined, and the previous request is still in flight`)
@@ -303,7 +306,7 @@ export class RequestDispatcher {
     }
   }
 
-  #route({ apiKey, apiVersion, clientId }: RequestHeader): Route {
+  #route({ apiKey, apiVersion, clientId }: RequestHeader, sender?: ClientIdentity): Route {
     const route = this.#routes[apiKey]
     if (route === undefined) throw new DecodeError(`API key ${apiKey} is not supported`)
     if (isServed(route, apiVersion)) return route
@@ -313,7 +316,13 @@ export class RequestDispatcher {
       route.outdated.add()
       const client = JSON.stringify(clientId?.slice(0, LOGGED_ID_LENGTH_MAX) ?? '')
       const remedy = route.api.key <= FETCH_KEY ? OLD_FORMAT_REMEDY : 'Upgrade the client'
-      throw new DecodeError(`${problem}. The client ${client} is too old. ${remedy}`)
+      // A peer that has not authenticated must not raise an alert.
+      const isRepeated =
+        sender?.isLoggingIn === false &&
+        this.#outdated.report(client, { address: sender.address, api: route.api.name, remedy })
+      throw new (isRepeated ? ReportedClientError : DecodeError)(
+        `${problem}. The client ${client} is too old. ${remedy}`,
+      )
     }
     throw new DecodeError(problem)
   }

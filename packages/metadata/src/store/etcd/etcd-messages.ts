@@ -53,7 +53,7 @@ const schema = new GrpcSchema(`
   message Alarm { uint64 member_id = 1; int32 alarm = 2; }
   message AlarmResponse { repeated Alarm alarms = 2; }
   message StatusRequest {}
-  message StatusResponse { string version = 2; }
+  message StatusResponse { string version = 2; uint64 leader = 4; }
 
   service Auth { rpc Authenticate(AuthenticateRequest) returns (AuthenticateResponse); }
   message AuthenticateRequest { string name = 1; string password = 2; }
@@ -144,5 +144,5 @@ export const LEASE_KEEP_ALIVE = schema.method<{ id: bigint }, LeaseResponse>('Le
 export const ALARM = schema.method<{ action: number } & Partial<Alarm>, { alarms: readonly Alarm[] }>(
   'Maintenance/Alarm',
 )
-export const STATUS = schema.method<object, { version: string }>('Maintenance/Status')
+export const STATUS = schema.method<object, { version: string; leader: bigint }>('Maintenance/Status')
 export const AUTHENTICATE = schema.method<{ name: string; password: string }, { token: string }>('Auth/Authenticate')
