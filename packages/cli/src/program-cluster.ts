@@ -20,6 +20,7 @@ export function addTop(program: Command, run: Runner): void {
     .addArgument(new Argument('[page]', 'the page to show first').choices(LISTS).default('overview'))
     .option('--once', 'print the page as a table and exit; this is the default without a terminal')
     .option('--json', 'print the page as JSON and exit')
+    .option('--check', 'print the page, and exit with 1 if the cluster or a group has an error')
     .action((page, options) => run(async (context) => (await import('./commands/top.ts')).top(context, page, options)))
 }
 
@@ -28,6 +29,7 @@ export function addCluster(program: Command, run: Runner): void {
     brokerCommand(program, 'cluster', 'show the brokers of the cluster, and move replicas and leaders between them'),
   )
     .option('--json', 'print JSON')
+    .option('--versions', 'also ask each broker for its version')
     .action((options) => run(async (context) => (await import('./commands/cluster.ts')).describe(context, options)))
   const load = () => import('./commands/cluster-balance.ts')
   brokerCommand(
@@ -94,6 +96,7 @@ function addRestart(cluster: Command, run: Runner): void {
     .argument('[broker...]', 'broker ids (default: all running brokers)', brokerIds)
     .option('--command <command>', 'the shell command that restarts one broker')
     .option('--execute', 'restart the brokers')
+    .option('--include-stopped', 'also run the command for the brokers that are down, first; a rollback needs this')
     .option('--by-host', 'run the command once for all brokers of a host; this is the default with brokers.per.host')
     .option('--allow-unavailable', ALLOW_UNAVAILABLE)
     .option(

@@ -1,5 +1,6 @@
 /** DescribeLoad (10012), an Ottla extension: returns how long this broker's event loop has been busy, and its clients' traffic. */
 
+import { VERSION } from '@ottla/base'
 import { errorCode } from '@ottla/protocol'
 import { DescribeLoad } from '@ottla/protocol/apis/10012-describe-load.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
@@ -21,6 +22,7 @@ export function describeLoad(
       clientBytes: used.reduce((sum, { traffic }) => sum + traffic.inBytes + traffic.outBytes, 0),
       clientRequests: used.reduce((sum, { traffic }) => sum + traffic.requests, 0),
       partitions,
+      softwareVersion: VERSION,
     }
   }
   return serve(DescribeLoad, handle, (_, { code }) => ({ errorCode: code }))

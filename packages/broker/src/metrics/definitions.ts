@@ -362,6 +362,7 @@ const PROCESS = {
   ottla_scheduler_waiting_steps: gauge('Steps in the queue of a class.', WORK),
   process_resident_memory_bytes: gauge('Resident memory.'),
   process_cpu_seconds_total: counter('CPU time of all threads.'),
+  ottla_build_info: gauge('Always 1. The label has the version that this broker runs.', { version: '' }),
   process_start_time_seconds: gauge('Start time of the process, in seconds since the Unix epoch.'),
   process_open_fds: gauge('Open file descriptors, including sockets.'),
   process_max_fds: gauge('Maximum number of open file descriptors.'),

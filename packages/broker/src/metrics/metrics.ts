@@ -3,7 +3,7 @@
  * defines their names, types and help texts.
  */
 
-import type { ByteBudget, Counter, Histogram, LimitUse } from '@ottla/base'
+import { type ByteBudget, type Counter, type Histogram, type LimitUse, VERSION } from '@ottla/base'
 import type { SyncQueue } from '@ottla/base/disk'
 import { TASK_NAMES, type TaskHealth } from '@ottla/base/logging'
 import { histogramLines, type Labels, line, type ProcessStats, type Sample } from '@ottla/base/metrics'
@@ -263,6 +263,7 @@ function processMetrics(stats: ProcessStats): string {
   const { cpuSeconds, startSeconds, openFiles, openFilesMax, heapBytes, heapBytesMax, coreWaitSeconds } = stats
   return [
     metric('process_cpu_seconds_total', cpuSeconds),
+    metric('ottla_build_info', [[{ version: VERSION }, 1]]),
     metric('process_start_time_seconds', startSeconds),
     metric('process_open_fds', openFiles),
     metric('process_max_fds', openFilesMax),

@@ -1,13 +1,24 @@
 /** Implements `ottla cluster`, which shows the cluster id, the controller and the brokers. */
-import { describeCluster } from '@ottla/client/admin'
+import type { Client } from '@ottla/client'
+import { adminRequest, describeCluster } from '@ottla/client/admin'
+import { DescribeLoad } from '@ottla/protocol/apis/10012-describe-load.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { fields, json, table } from '../output.ts'
 import { registeredBrokers } from '../registered-brokers.ts'
 
-export async function describe(context: CommandContext, options: BrokerOptions & { json?: boolean }): Promise<void> {
+const VERSION_MS_MAX = 5_000
+
+export async function describe(
+  context: CommandContext,
+  options: BrokerOptions & { json?: boolean; versions?: boolean },
+): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
   const { clusterId, controllerId, brokers } = await describeCluster(client, { signal: context.signal })
-  if (options.json === true) return await print(context, json({ clusterId, controllerId, brokers }))
+  const versions =
+    options.versions &&
+    (await Promise.all(brokers.map(({ nodeId }) => versionOf(client, { nodeId, signal: context.signal }))))
+  const described = versions ? brokers.map((broker, i) => ({ ...broker, version: versions[i] })) : brokers
+  if (options.json === true) return await print(context, json({ clusterId, controllerId, brokers: described }))
   const registered = await registeredBrokers(client, context.signal)
   const stopped = [...registered].filter(([, state]) => state === 'stopped').map(([id]) => id)
   const head = fields([
@@ -15,6 +26,22 @@ export async function describe(context: CommandContext, options: BrokerOptions &
     ['controller', controllerId < 0 ? null : controllerId],
     ...(stopped.length === 0 ? [] : [['not running', stopped.join(', ')] as const]),
   ])
-  const rows = brokers.map(({ nodeId, host, port, rack }) => [nodeId, host, port, rack])
-  await print(context, `${head}${table(['BROKER', 'HOST', 'PORT', 'RACK'], rows)}`)
+  const rows = brokers.map(({ nodeId, host, port, rack }, i) => [
+    nodeId,
+    host,
+    port,
+    rack,
+    ...(versions ? [versions[i]!] : []),
+  ])
+  await print(context, head + table(['BROKER', 'HOST', 'PORT', 'RACK', ...(versions ? ['VERSION'] : [])], rows))
+}
+
+/** Returns null if the broker does not respond, denies the request, or is Apache Kafka or a release up to 0.7.0. */
+async function versionOf(
+  client: Client,
+  { nodeId, signal }: { nodeId: number; signal: AbortSignal },
+): Promise<string | null> {
+  const call = { api: DescribeLoad, request: {}, reads: true, nodeId }
+  const response = await adminRequest(client, call, { signal, timeoutMs: VERSION_MS_MAX }).catch(() => null)
+  return response?.softwareVersion || null
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { VERSION } from '@ottla/base'
 import { runInMemory } from '../testing/cli-fixture.ts'
 import { threeMachines } from '../testing/three-machines.ts'
 
@@ -49,6 +50,23 @@ test('stops when the command fails, and continues with the broker that it left d
   assert.match(failed.text, /ottla cluster restart 3 1 …\n.*The command failed for broker 3: exit code 7/)
   const { code, text } = await one.restart('3 1 --execute')
   assert.deepEqual([code, one.calls.slice(2)], [0, ['go 3@host-3', 'go 1@own']], text)
+})
+
+test('a change that has kept a broker down is rolled back there first, with the option that a plain run names', async () => {
+  await using one = await fixture()
+  await one.stop(3)
+  assert.match((await one.restart('')).text, /for broker 3 first, as a rollback must, add --include-stopped/)
+  const { code, text } = await one.restart('--execute --include-stopped')
+  assert.deepEqual([code, one.calls], [0, ['go 3@host-3', 'go 2@host-2', 'go 1@own']], text)
+})
+
+test('the versions are shown, and a check of the health fails only while a broker is down', async () => {
+  await using one = await fixture()
+  assert.equal((await one.ottla('cluster --versions')).split(VERSION).length - 1, 3)
+  await one.ottla('top --check')
+  await one.stop(3)
+  await one.ottla('top --once')
+  for (const page of ['overview', 'topics']) assert.equal((await one.run(`top ${page} --check`)).code, 1)
 })
 
 for (const [fault, stops, message] of [

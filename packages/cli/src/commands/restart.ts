@@ -79,6 +79,7 @@ interface RestartOptions extends StopOptions {
   readonly command?: string
   readonly execute?: boolean
   readonly byHost?: boolean
+  readonly includeStopped?: boolean
   readonly timeout?: number
 }
 
@@ -91,11 +92,18 @@ export async function restart(context: CommandContext, ids: readonly number[], o
   const registered = await listBrokers(client, signal)
   checkRegistered(ids, registered)
   const replication = await readReplication(client, { signal, isConfirmed: true })
-  const chosen = ids.length > 0 ? ids : [...replication.alive]
+  // A stopped broker without replicas has probably been removed permanently.
+  const stopped = new Set(replication.partitions.flatMap(({ replicas }) => replicas)).difference(replication.alive)
+  const chosen = [...(ids.length > 0 ? ids : replication.alive), ...(options.includeStopped === true ? stopped : [])]
   const steps = controllerLast(await stepsOf(client, { registered, chosen, byHost }), replication)
   const planned = steps.flatMap(({ brokers }) => brokers)
   const omitted = ids.length > 0 ? [] : registered.map(({ nodeId }) => nodeId).filter((id) => !planned.includes(id))
-  const omission = omitted.length === 0 ? '' : `Not running, and so left out: ${brokersText(omitted)}.\n`
+  const down = omitted.filter((id) => stopped.has(id))
+  const hint =
+    down.length === 0
+      ? ''
+      : `To run the command for ${brokersText(down)} first, as a rollback must, add --include-stopped.\n`
+  const omission = omitted.length === 0 ? '' : `Not running, and so left out: ${brokersText(omitted)}.\n${hint}`
   const unavailable = unavailableRows(steps, replication)
   const warnings = warningsText(await storeWarnings(client, replication, { signal }))
   await print(context, planText(steps, { replication, unavailable }) + omission + warnings)
@@ -118,7 +126,7 @@ export async function restart(context: CommandContext, ids: readonly number[], o
     const { pending } = rolling
     if (pending.length > 0)
       context.streams.writeError(
-        `To continue, repeat the command with the remaining brokers: ottla cluster restart ${pending.join(' ')} …\n`,
+        `To continue, repeat the command with the remaining brokers: ottla cluster restart ${pending.join(' ')} …\n${hint}`,
       )
   }
   await print(context, `Restarted ${countOf(planned.length, 'broker')}.\n${omission}`)

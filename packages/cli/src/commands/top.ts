@@ -1,7 +1,8 @@
 /** Implements `ottla top`, which shows a live view on a terminal, and otherwise prints one page as a table or as JSON. */
 
-import { printable } from '@ottla/base'
+import { assert, printable } from '@ottla/base'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
+import { CommandError } from '../exit-codes.ts'
 import { json } from '../output.ts'
 import { padded, widthOf } from '../text-width.ts'
 import { BrokersReader } from '../top/cluster-reader.ts'
@@ -12,6 +13,7 @@ import type { List, Reading } from '../top/readings.ts'
 
 interface TopOptions extends BrokerOptions {
   readonly once?: boolean
+  readonly check?: boolean
   readonly json?: boolean
 }
 
@@ -23,7 +25,7 @@ export async function top(context: CommandContext, page: List, options: TopOptio
   await using client = await context.openClient(options.bootstrap)
   const reader = new BrokersReader(client, { clock, signal })
   const { timers } = client.ports
-  if (openTerminal !== undefined && options.once !== true && options.json !== true) {
+  if (openTerminal !== undefined && options.once !== true && options.json !== true && options.check !== true) {
     const [first = '', ...others] = options.bootstrap.split(',')
     const cluster = others.length === 0 ? first : `${first} …`
     return await showLive({ reader, openTerminal, clock, timers, signal, cluster, location: { page } })
@@ -38,6 +40,11 @@ export async function top(context: CommandContext, page: List, options: TopOptio
       ? json(jsonOf(reading))
       : plainText(pageOf(reading, { nowMs: clock.wallMs(), rows: Number.POSITIVE_INFINITY }))
   await print(context, text)
+  if (options.check !== true) return
+  const overview = page === 'overview' ? reading : await reader.read({ page: 'overview' }, 'all')
+  assert(overview.page === 'overview', 'A reading must be of the requested page')
+  const error = [...overview.problems, ...(overview.groupProblems ?? [])].find(({ severity }) => severity === 'error')
+  if (error !== undefined) throw new CommandError(printable(error.message))
 }
 
 /** Returns the JSON output of a page. For a page that shows a single list, this is an array. */

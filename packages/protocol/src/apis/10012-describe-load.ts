@@ -22,5 +22,7 @@ export const DescribeLoad = api(10_012, 'DescribeLoad', { versions: [0, 1], flex
       bytesOut:  int64,
       requests:  int64,
     }).since(1).default([]).ignorable(),
+    /** The broker's release. Empty up to 0.7.0. */
+    softwareVersion: string.tag(0, 1).default('').ignorable(),
   },
 })
