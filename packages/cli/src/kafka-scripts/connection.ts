@@ -51,10 +51,15 @@ export function readProperties(context: CommandContext, { path, pairs = [] }: Pr
   return new Map([...ofFile.map(({ key, value }) => [key, value] as const), ...pairs.map(parsePair)])
 }
 
-/** Throws UsageError for the first name that `known` does not match. */
-export function checkProperties(names: Iterable<string>, known: RegExp): void {
-  const other = [...names].find((name) => !known.test(name))
-  if (other !== undefined) throw new UsageError(`Property ${other} is not supported by Ottla's version of this script`)
+/** Kafka's scripts ignore the properties that they do not know, so those get only a warning. Returns the others. */
+export function knownProperties(
+  { streams }: CommandContext,
+  all: ReadonlyMap<string, string>,
+  known: RegExp,
+): Map<string, string> {
+  const others = [...all.keys()].filter((name) => !known.test(name))
+  if (others.length > 0) streams.writeError(`Warning: These properties have no effect: ${others.join(', ')}\n`)
+  return new Map(all.entries().filter(([name]) => known.test(name)))
 }
 
 /** Java's clients have many more settings, mostly for tuning, so one that is not applied gets only a warning. */

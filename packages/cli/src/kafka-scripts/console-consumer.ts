@@ -7,8 +7,15 @@ import { ByteSink } from '../byte-sink.ts'
 import type { ClientProperties } from '../client-properties.ts'
 import { writeOut } from '../commands/consume.ts'
 import type { CommandContext } from '../context.ts'
-import { CONNECTION_OPTIONS, clientFile, connectTo, readProperties, warnOfUnused } from './connection.ts'
-import { type MessageFormatter, messageFormatter } from './message-formatter.ts'
+import {
+  CONNECTION_OPTIONS,
+  clientFile,
+  connectTo,
+  knownProperties,
+  readProperties,
+  warnOfUnused,
+} from './connection.ts'
+import { FORMATTER_PROPERTIES, type MessageFormatter, messageFormatter } from './message-formatter.ts'
 import { parseChoice, parseInteger, type ScriptOptions } from './options.ts'
 import { defineScript } from './script.ts'
 
@@ -63,7 +70,7 @@ export const consoleConsumer = defineScript(OPTIONS, async (context, options) =>
   const formatter = { path: options.get('formatter-config'), pairs: options.all('formatter-property', 'property') }
   for (const part of ['key', 'value'] as const)
     formatter.pairs.push(...options.all(`${part}-deserializer`).map((name) => `${part}.deserializer=${name}`))
-  const format = messageFormatter(readProperties(context, formatter))
+  const format = messageFormatter(knownProperties(context, readProperties(context, formatter), FORMATTER_PROPERTIES))
   const countMax = options.integer('max-messages', { min: -1 }) ?? -1
   const idleMsMax = options.integer('timeout-ms', { min: -1 }) ?? -1
   const file = await clientFile(context, {

@@ -6,9 +6,9 @@ import { CommandError } from '../exit-codes.ts'
 import type { LineParser } from '../input-records.ts'
 import {
   CONNECTION_OPTIONS,
-  checkProperties,
   clientFile,
   connectTo,
+  knownProperties,
   readProperties,
   warnOfUnused,
 } from './connection.ts'
@@ -38,7 +38,7 @@ export const consoleProducer = defineScript(OPTIONS, async (context, options) =>
   const topic = options.required('topic')
   const bootstrap = options.required('bootstrap-server', 'broker-list')
   const reader = { path: options.get('reader-config'), pairs: options.all('reader-property', 'property') }
-  const parse = lineReader(readProperties(context, reader))
+  const parse = lineReader(knownProperties(context, readProperties(context, reader), READER_PROPERTIES))
   const file = await clientFile(context, {
     path: options.get('command-config', 'producer.config'),
     pairs: options.all('command-property', 'producer-property'),
@@ -56,7 +56,6 @@ export const consoleProducer = defineScript(OPTIONS, async (context, options) =>
 
 /** Parses lines as Kafka's LineMessageReader does: the headers, the key and the value, with a delimiter after each of the first two. */
 function lineReader(properties: ReadonlyMap<string, string>): LineParser {
-  checkProperties(properties.keys(), READER_PROPERTIES)
   for (const [name, value] of properties)
     if (value === '' && name !== 'null.marker') throw new UsageError(`Property ${name} must not be empty`)
   const isOn = (name: string): boolean => properties.get(name)?.trim().toLowerCase() === 'true'
