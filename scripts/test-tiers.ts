@@ -193,6 +193,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
           'etcd/balancer',
           'etcd/broker',
           'etcd/cluster',
+          'etcd/dead-member',
           'etcd/host',
           'etcd/recovery',
           'growth/growth',

@@ -331,3 +331,25 @@ tests:
               summary: The balancer cannot restore the replicas of a failed broker, relieve a disk, or reach the cluster
               action: Run "ottla cluster balancer" for the reason and the remedy.
               runbook: docs/operate/balancer.md
+  - name: lost records and lost redundancy get tickets, and a late group pages unless it is catching up steadily
+    interval: 1m
+    input_series:
+      - { series: 'ottla_background_task_failures{instance="a",task="metadata-member"}', values: '1x10' }
+      - { series: 'ottla_background_task_failures{instance="b",task="metadata-member"}', values: '1x10' }
+      - { series: 'ottla_background_task_failures{instance="a",task="outdated-client"}', values: '1x10' }
+      - { series: 'ottla_problem{kind="group-records-expired",subject="analytics"}', values: '1x10' }
+      - { series: 'ottla_problem{kind="group-unsubscribed",subject="mailer"}', values: '1x10' }
+      - { series: 'ottla_group_lag_seconds{instance="a",consumergroup="steady"}', values: '2000x10' }
+      - { series: 'ottla_group_verdict{instance="a",consumergroup="steady",verdict="catching-up"}', values: '1x10' }
+      - { series: 'ottla_group_lag_seconds{instance="a",consumergroup="wavering"}', values: '2000x10' }
+      - { series: 'ottla_group_verdict{instance="a",consumergroup="wavering",verdict="behind"}', values: '1 stale 1 stale 1 stale 1 stale' }
+      - { series: 'ottla_group_verdict{instance="a",consumergroup="wavering",verdict="catching-up"}', values: '_ 1 stale 1 stale 1 stale 1' }
+    promql_expr_test:
+      - expr: count by (alertname, severity, consumergroup) (ALERTS{alertstate="firing",alertname!="OttlaGroupLate"})
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{alertname="OttlaEtcdMemberDown",severity="ticket"}', value: 1 }
+          - { labels: '{alertname="OttlaClientTooOld",severity="ticket"}', value: 1 }
+          - { labels: '{alertname="OttlaGroupRecordsExpired",severity="ticket"}', value: 1 }
+          - { labels: '{alertname="OttlaGroupUnsubscribed",severity="ticket"}', value: 1 }
+          - { labels: '{alertname="OttlaGroupVeryLate",severity="page",consumergroup="wavering"}', value: 1 }

@@ -1,6 +1,7 @@
 /** A broker of `ottla start` exports the judgement of `ottla top`, although no user may do anything without credentials. */
 import assert from 'node:assert/strict'
-import { createServer } from 'node:net'
+import { once } from 'node:events'
+import { connect, createServer } from 'node:net'
 import { test } from 'node:test'
 import { issued } from '@ottla/base/testing/certificates.ts'
 import { systemClock } from '@ottla/base/time'
@@ -8,6 +9,7 @@ import { openClient } from '@ottla/client'
 import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { BrokerProcess } from '../support/broker-process.ts'
+import { ottlaAt } from '../support/ottla-command.ts'
 import { reservePort } from '../support/ports.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 import { waitUntil } from '../support/wait-until.ts'
@@ -65,4 +67,16 @@ test("the expiry of an identity provider's CA is announced", async () => {
   const warning =
     /CN=provider-ca.* of the identity provider of listener SASL_PLAINTEXT expires at .* restart the broker/
   await waitUntil('the warning', () => broker.logLines.some((line) => warning.test(line)))
+})
+
+test('a producer that is too old is a problem, and is not logged for each connection', async () => {
+  using directory = new TempDirectory('health')
+  await using broker = await BrokerProcess.start({ dataDir: directory.of('data') })
+  const headerOfProduce2 = Buffer.concat([Buffer.from('0000001100000002000000010007', 'hex'), Buffer.from('shipper')])
+  for (let i = 0; i < 20; i++) await once(connect(broker.port, '127.0.0.1').end(headerOfProduce2).resume(), 'close')
+  assert.match(
+    await ottlaAt(broker.bootstrap)(['top']),
+    /The client "shipper" at 127.0.0.1 is too old, so its Produce requests/,
+  )
+  assert.ok(broker.logLines.filter((line) => line.includes('shipper')).length < 10)
 })

@@ -7,6 +7,7 @@ import { RawClient } from '@ottla/broker/testing/raw-client.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
+import { ottlaAt } from '../support/ottla-command.ts'
 import { REPOSITORY } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
@@ -55,4 +56,19 @@ test('after an installation, a supervisor says how to get a dead broker back, an
     /^Another version of Ottla was installed .* cannot be restarted automatically\. Stop "ottla start"/,
   )
   assert.equal(logged('supervisor.broker-started').length, 2)
+})
+
+test('after an installation, the brokers of a cluster still plan a rolling restart, and hand over their leaders', async () => {
+  using directory = new TempDirectory('replaced-installation')
+  await using supervisor = await startAndReplace(directory, ['--brokers', '3', '--topic', 'orders:30'])
+  const lines = () => supervisor.logLines.filter((line) => line.startsWith('{')).map((line) => JSON.parse(line))
+  const ottla = ottlaAt(supervisor.bootstrap)
+  await ottla(['produce', 'orders'], { file: 'v\n' })
+  assert.match(await ottla(['cluster', 'restart']), /Nothing was restarted\. To restart/)
+  process.kill(lines().findLast(({ event }) => event === 'supervisor.broker-started').pid, 'SIGTERM')
+  await supervisor.untilPrinted(/supervisor\.broker-exited/)
+  assert.deepEqual(
+    lines().filter(({ level, event }) => level === 'error' && event !== 'supervisor.broker-exited'),
+    [],
+  )
 })

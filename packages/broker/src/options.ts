@@ -23,6 +23,7 @@ export type { SchemaIds, SchemaRules, SchemaUse } from './partition/leader/schem
 export {
   bracketed,
   configFor,
+  type HeldBroker,
   type HttpServices,
   httpUrl,
   type InitialTopics,

@@ -7,6 +7,8 @@ import { openClient } from '@ottla/client'
 import { createTopics, describeTopics, incrementalAlterConfigs } from '@ottla/client/admin'
 import { BrokerCluster } from '../../support/broker-cluster.ts'
 import { needs } from '../../support/debian.ts'
+import { EtcdMember } from '../../support/etcd-process.ts'
+import { reservePort } from '../../support/ports.ts'
 import { OTTLA, succeed } from '../../support/processes.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 
@@ -54,5 +56,37 @@ test(
 
     await ottla(`cluster drain ${others[2]} --execute`)
     assert.match(await ottla(`broker describe ${others[2]}`), /cordoned\.log\.dirs +\*/)
+  },
+)
+
+test(
+  'a broker whose services opened on hold runs the balancer, and audits them, after the recovery',
+  await needs('etcd-server'),
+  async () => {
+    await using etcd = await EtcdMember.start()
+    const address = `127.0.0.1:${await reservePort()}`
+    let store = `etcd://${etcd.address}/first`
+    const settings = [...SETTINGS, 'balancer.enable=true']
+    await using cluster = await BrokerCluster.start({ brokers: 1, settings, store: () => store, listen: () => address })
+    await cluster.broker(1).stop()
+    store = `etcd://${etcd.address}/empty`
+    const held = cluster.relaunch(1)
+    await held.until('the console', () =>
+      fetch(`http://${address}/`).then(
+        ({ ok }) => ok,
+        () => false,
+      ),
+    )
+    await succeed(OTTLA, ['cluster', 'recover', store, '--execute'])
+    await held.ready()
+    await using client = await openClient({ bootstrap: address })
+    await held.until('the balancer', async () => /Watching/.test((await describeBalancer(client))!.message))
+    const change = {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ schema: '"int"' }),
+    }
+    assert.equal((await fetch(`http://${address}/registry/subjects/counts-value/versions`, change)).status, 200)
+    await untilAudited(client, (events) => JSON.stringify(events).includes('counts-value'))
   },
 )

@@ -142,3 +142,16 @@ test('a link runs the script of its name, and makes a container without a broker
   await run(`${REPOSITORY}deploy/run`, ['--version'], { env })
   assert.equal(await isHealthy(), false)
 })
+
+test('the consumer prints integers, and a property that Kafka ignores gets only a warning', async () => {
+  await using broker = await Broker.start({ storage: 'memory', port: 0 })
+  const access = `--bootstrap-server ${broker.bootstrap} --topic counts --property parse.key=true --property print.key=true`
+  const produced = await runLine(`kafka-console-producer ${access}`, { input: 'all\t\0\0\0\0\0\0\x01\x02\n' })
+  assert.match(produced.stderr, /no effect: print.key\n/)
+  const consume = (type: string) =>
+    runLine(
+      `kafka-console-consumer ${access} --partition 0 --offset 0 --max-messages 1 --value-deserializer org.apache.kafka.common.serialization.${type}Deserializer`,
+    )
+  assert.equal((await consume('Long')).stdout, 'all\t258\n')
+  assert.match((await consume('Integer')).stderr, /expected 4 bytes, but a record has 8/)
+})

@@ -134,7 +134,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "A certificate of {{ $labels.instance }} must be renewed"
-          action: Run "ottla top" for the certificate and the date. Replace its file, which needs no restart.
+          action: Run "ottla top" for the certificate, the date, and how to replace it.
           runbook: docs/reference/problems.md#a-certificate-expires
       - alert: OttlaCertificateExpiresNow
         expr: ottla_background_task_failures{task="certificate-expiry"} > 0

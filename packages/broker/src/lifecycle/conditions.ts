@@ -94,7 +94,8 @@ export class ConditionChecks implements Disposable {
     const { cert, ca } = filesOf(parseMetadataStore(config().text('metadata.store')!))
     return [
       ...listeners.certificates.map(({ name, settings: { identity, trusted } }) => {
-        return { user: `listener ${name}`, chain: identity!.chain, trusted }
+        const paths = ['keystore', 'truststore'].map((store) => config().listenerText(name, `ssl.${store}.location`))
+        return { user: `listener ${name}`, chain: identity!.chain, trusted, ...remedyFor(paths) }
       }),
       ...listeners.providerCertificates.map(({ listener, tls: { identity, trusted } }) => {
         const remedy = 'Replace its file, and restart the broker'
@@ -110,7 +111,7 @@ export class ConditionChecks implements Disposable {
       }),
       ...(cert === null && ca === null
         ? []
-        : [{ user: 'metadata.store', chain: this.#read(cert), trusted: this.#read(ca) }]),
+        : [{ user: 'metadata.store', chain: this.#read(cert), trusted: this.#read(ca), ...remedyFor([cert, ca]) }]),
     ]
   }
 
@@ -123,6 +124,12 @@ export class ConditionChecks implements Disposable {
     }
     return this.#files.get(path) ?? null
   }
+}
+
+/** systemd copies the files of `LoadCredential` only when it starts the service. */
+function remedyFor(paths: readonly (string | null)[]): Pick<CertificateUse, 'remedy'> {
+  const isCopy = paths.some((path) => path?.startsWith('/run/credentials/'))
+  return isCopy ? { remedy: "Replace the file that the unit's LoadCredential names, and restart the broker" } : {}
 }
 
 function filesOf(store: MetadataStoreLocation): { readonly cert: string | null; readonly ca: string | null } {

@@ -1,7 +1,7 @@
 /** Connects a script to its cluster, with the client settings of its files and options. */
 import { decodeText, jaasFileOf, parseJaasFile, parseProperties } from '@ottla/base'
 import type { Client } from '@ottla/client'
-import { parsePair, UsageError } from '../arguments.ts'
+import { parsePair } from '../arguments.ts'
 import { clientProperties, type PropertiesFile } from '../client-properties.ts'
 import { settingsOf } from '../client-settings.ts'
 import type { CommandContext } from '../context.ts'

@@ -172,7 +172,7 @@ test('records that were deleted unread are a problem beside the lag, until the g
   await Promise.all([20, 20, 20, 20].map(send))
   const place = { topic: 'orders', partition: 1 }
   const judgeWithout = async (offset: number) => {
-    await deleteRecords(client, [{ ...place, offset }])
+    await deleteRecords(client, [{ ...place, beforeOffset: offset }])
     const { verdict, expired, problems } = (await judgeGroups({ client, memory }, ['billing']))[0]!
     return [verdict, expired?.[0]?.offsets, ...problems.map(({ kind }) => kind)]
   }

@@ -66,7 +66,10 @@ test('serves the registry and the gateway, but not the console, even on their co
   for (const path of ['/', '/api/v1/topics', '/ready'])
     assert.match(await inside.post(path), /^404 This is the inter-broker listener/)
   const withoutPath = new SchemaRegistry({ url: `http://127.0.0.1:${inside.port}` })
-  await assert.rejects(withoutPath.register('a', { schema: '"int"' }), /404: This is the inter-broker listener/)
+  await assert.rejects(
+    async () => withoutPath.avro().encode('v', { topic: 'orders', part: 'value', headers: [] }),
+    /404: This is the inter-broker listener/,
+  )
 })
 
 const HAS_ADDRESSES = { skip: process.platform !== 'linux' && 'needs a second loopback address' }
