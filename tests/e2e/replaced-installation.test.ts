@@ -60,9 +60,10 @@ test('after an installation, a supervisor says how to get a dead broker back, an
 
 test('after an installation, the brokers of a cluster still plan a rolling restart, and hand over their leaders', async () => {
   using directory = new TempDirectory('replaced-installation')
-  await using supervisor = await startAndReplace(directory, ['--brokers', '3', '--topic', 'orders:30'])
+  await using supervisor = await startAndReplace(directory, ['--brokers', '3'])
   const lines = () => supervisor.logLines.filter((line) => line.startsWith('{')).map((line) => JSON.parse(line))
   const ottla = ottlaAt(supervisor.bootstrap)
+  await ottla(['topic', 'create', 'orders', '--partitions', '12', '--replication-factor', '3'])
   await ottla(['produce', 'orders'], { file: 'v\n' })
   assert.match(await ottla(['cluster', 'restart']), /Nothing was restarted\. To restart/)
   process.kill(lines().findLast(({ event }) => event === 'supervisor.broker-started').pid, 'SIGTERM')

@@ -40,9 +40,9 @@ export function portsFor(options: StartOptions): BrokerPorts {
     certificateFiles: new NodeDisk(),
     environment: process.env,
     openThreads,
-    openStore: (directory, config, purpose = 'start') => {
+    openStore: (directory, config, { purpose, logger } = { purpose: 'start', logger: ports.logger }) => {
       const location = parseMetadataStore(config.text('metadata.store')!)
-      if (location.type !== 'embedded') return openExternal(location, ports, purpose)
+      if (location.type !== 'embedded') return openExternal(location, { ...ports, logger }, purpose)
       return inMemory ? openMemoryStore() : openDiskStore(directory, ports)
     },
     openEmbeddedStore: async (directory) =>

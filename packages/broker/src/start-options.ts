@@ -178,7 +178,12 @@ export interface BrokerPorts {
   /** The environment variables that config providers can read for dynamic settings. */
   readonly environment?: ProviderSources['environment']
   /** Opens the metadata store. Called at each start and restart, after the data directory is locked. The broker disposes the store. */
-  readonly openStore: (directory: string, config: BrokerConfig, purpose?: 'start' | 'restart') => Promise<MetadataStore>
+  readonly openStore: (
+    directory: string,
+    config: BrokerConfig,
+    /** The run's logger records the failures of the store's background tasks. */
+    run?: { readonly purpose: 'start' | 'restart'; readonly logger: Logger },
+  ) => Promise<MetadataStore>
   /** Opens the store that a standalone broker has left in the directory, or returns null if there is none. The broker disposes it. */
   readonly openEmbeddedStore: (directory: string) => Promise<MetadataStore | null>
   /** Opens the object store. Called at each start and restart, if `remote.log.storage.system.enable` is set. The broker disposes the store. */

@@ -57,7 +57,9 @@ export async function openStorage(
   const directories = config.logDirs.map((path) => lifetime.parts.use(LogDirectory.open(disk, path, { random, syncs })))
   const [paths, external] = [directories.map(({ path }) => path), externalStoreOf(config)]
   const storePath = external === null ? await findMetadataDirectory(paths, ports) : paths[0]!
-  const opened = await lifetime.open(ports.openStore(storePath, config, isRestart ? 'restart' : 'start'))
+  const opened = await lifetime.open(
+    ports.openStore(storePath, config, { purpose: isRestart ? 'restart' : 'start', logger: ports.logger }),
+  )
   if (newNodeIds.length > 0) {
     const { checkNewNodeIds } = await import('./new-node-ids.ts')
     await lifetime.step(checkNewNodeIds(newNodeIds, { store: opened, config }))

@@ -85,7 +85,7 @@ test('a new judge finds no problem in a group that keeps up with old timestamps,
   await alterGroupOffsets(client, 'billing', { offsets: [{ topic: 'orders', partition: 1, offset: 2 }] })
   assert.equal(await firstJudgement(), '20 min, no problem')
   await send(20)
-  assert.equal(await firstJudgement(), '20 min, error')
+  assert.equal(await firstJudgement(), '20 min, warning')
 })
 
 test('a new judge finds no problem in a lone record with an old timestamp that has just arrived', async (t) => {
