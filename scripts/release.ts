@@ -1,6 +1,7 @@
 /**
  * `npm run release` builds the packages `ottla` and `ottla-kafkajs` of the current commit, and checks them from outside: installed into an
- * empty project, `ottla` must pass the smoke program, and `ottla-kafkajs` its package test. It publishes nothing;
+ * empty project, `ottla` must pass the smoke program, and `ottla-kafkajs` its package test. On Debian or Ubuntu, it also builds the
+ * Debian package. It publishes nothing;
  * .github/workflows/release.yml runs it for a tag, and publishes the file of `ottla` that it has checked.
  *
  *   release.ts [TAG]     the tag, if given, must match the version
@@ -10,6 +11,7 @@ import { createHash } from 'node:crypto'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { VERSION } from '@ottla/base'
+import { buildDebianPackage, canBuildDebianPackage } from './debian-package.ts'
 import { ROOT } from './test-tiers.ts'
 
 const ADAPTER = './packages/kafkajs'
@@ -47,6 +49,8 @@ function release(tag: string | undefined): number {
     execFileSync('npm', ['run', '--silent', 'pack:kafkajs'], options)
     const env = { ...process.env, OTTLA_KAFKAJS_PACKAGE: join(ROOT, adapter) }
     execFileSync(process.execPath, ['--test', 'tests/compat/kafkajs/package.test.ts'], { ...options, env })
+    if (canBuildDebianPackage()) files.push(buildDebianPackage(join(ROOT, tarball), { into: ROOT }))
+    else console.error('The Debian package was not built, because it needs Linux with dpkg-deb')
   } catch (error) {
     for (const file of files) rmSync(join(ROOT, file), { force: true })
     console.error(`Cannot release: ${(error as Error).message}`)

@@ -57,6 +57,10 @@ jobs:
         with:
           name: package
           path: packed
+      - uses: actions/upload-artifact@v4
+        with:
+          name: debian-package
+          path: ottla_*.deb
 
   # The packed file, in an empty project.
   package:

@@ -1,4 +1,4 @@
-/** Tests the settings in docs/operate/production.md. The steps on that page are tested manually. */
+/** Tests the settings in docs/operate/production.md. `npm run interop -- manual-systemd` runs its steps. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
@@ -33,6 +33,5 @@ test('the PostgreSQL URL of the production guide verifies the server, and has no
   const location = parseMetadataStore(/^metadata\.store=(postgres:.*)$/m.exec(PAGE)![1]!)
   assert.ok(location.type === 'postgres' && location.password !== null && 'file' in location.password)
   assert.equal(location.sslMode, 'verify-full')
-  for (const path of [location.sslRootCert!, location.password.file])
-    assert.ok(PAGE.includes(`LoadCredential=${path.split('/').at(-1)}:`), path)
+  for (const path of [location.sslRootCert!, location.password.file]) assert.ok(PAGE.includes(`to \`${path}\``), path)
 })
