@@ -637,6 +637,25 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
+    name: 'manual-systemd',
+    path: 'chaos/systemd/run.ts',
+    usage: '[new] [old] [etcd] [postgres] [--unit FILE] [--packages DIRECTORY]',
+    summary:
+      "Runs the operator's manual under a real systemd and under load: installation, upgrade, TLS, backup, restore, replacement",
+    needs: [
+      'root on Debian',
+      'cgroup2',
+      'systemd',
+      'iproute2',
+      'etcd-server',
+      'etcd-client',
+      'postgresql',
+      'prometheus',
+      LIBRDKAFKA,
+    ],
+    isNightly: true,
+  },
+  {
     name: 'nexmark',
     path: 'compat/nexmark/run.ts',
     usage:
