@@ -29,9 +29,12 @@ async function startAndReplace(directory: TempDirectory, args: readonly string[]
 
 test('a broker loads no code of a newly installed version, asks for a restart, and still serves and stops cleanly', async () => {
   using directory = new TempDirectory('replaced-installation')
-  await using broker = await startAndReplace(directory)
+  await using broker = await startAndReplace(directory, ['--http', '127.0.0.1:0'])
   using admin = await RawClient.connect(broker.port)
   assert.equal(await admin.call(ListGroups, 0, {}), null)
+  const refused = await fetch(`http://${broker.bootstrap}/registry/subjects`)
+  assert.match(`${refused.status} ${await refused.text()}`, /^503 .*restart this broker/)
+  assert.match(await (await fetch(`${broker.httpUrl}/metrics`)).text(), /^ottla_build_info\{version=/m)
   using producer = await RawClient.connect(broker.port)
   const { topics } = await producer.request(Metadata, 4, { topics: [{ name: 't' }], allowAutoTopicCreation: true })
   assert.equal(topics.length, 1)

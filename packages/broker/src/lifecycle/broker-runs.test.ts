@@ -56,8 +56,8 @@ async function start(open: Open | null = null, http?: { host: string; port: numb
         disk: new MemoryDisk(),
         logger,
         network,
-        openStore: async (_directory, _config, purpose) => {
-          state.purposes.push(purpose)
+        openStore: async (_directory, _config, run) => {
+          state.purposes.push(run?.purpose)
           return (await state.open?.()) ?? view()
         },
       },

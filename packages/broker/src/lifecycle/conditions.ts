@@ -57,8 +57,10 @@ export class ConditionChecks implements Disposable {
     const { ports, config } = this.#parts
     const uses = () => this.#certificateUses()
     if (this.#certificates === null && uses().length > 0) {
-      const { CertificateWatch } = await import('../conditions/certificate-watch.ts')
-      this.#certificates ??= new CertificateWatch({
+      // An upgrade may have replaced the file, which must not end the process.
+      const module = await import('../conditions/certificate-watch.ts').catch(() => null)
+      if (module === null) return
+      this.#certificates ??= new module.CertificateWatch({
         ...ports,
         uses,
         warningMs: config().int('certificate.expiry.warning.ms'),

@@ -50,7 +50,14 @@ export class BrokerLinks implements AsyncDisposable {
   }
 
   async #load(): Promise<void> {
-    const { Links: Loaded } = await import('../link/links.ts')
-    if (!this.#isOver) this.#links = new Loaded(this.#options, this.#image!)
+    const module = await import('../link/links.ts').catch((error) => {
+      const fields = { event: 'link.load-failed', error }
+      this.#options.logger.error(
+        'Cannot load the code of cluster links, so this broker mirrors nothing. Restart it',
+        fields,
+      )
+      return null
+    })
+    if (module !== null && !this.#isOver) this.#links = new module.Links(this.#options, this.#image!)
   }
 }

@@ -16,6 +16,7 @@ const BROWSER_CONNECTIONS_MAX = 2000
 /** The response body if there is no console. */
 export const NO_CONSOLE =
   'This port is for Kafka clients. The web console is part of `ottla start`, unless --no-console is set.\n'
+const NOT_LOADED = 'Cannot load the HTTP server. If Ottla was upgraded, restart this broker.\n'
 
 export interface BrowserConnection {
   readonly socket: Socket
@@ -40,7 +41,7 @@ export class BrowserConnections implements Disposable {
   readonly #open = new Set<Socket>()
   /** The connections that another thread serves, under its own limit. */
   readonly #handed = new Set<Socket>()
-  #http: Promise<HttpConnections> | null = null
+  #http: Promise<HttpConnections | null> | null = null
 
   constructor(handler: HttpHandler | string, findOwner?: FindHttpOwner) {
     this.#handler = handler
@@ -64,8 +65,7 @@ export class BrowserConnections implements Disposable {
     if (this.#open.size > 2 * BROWSER_CONNECTIONS_MAX) return socket.destroy()
     if (typeof this.#handler !== 'string')
       return void this.#serve({ socket, begin, principal, closed: close }, this.#handler)
-    socket.write([notFound(this.#handler)])
-    socket.end()
+    endWith(socket, '404 Not Found', this.#handler)
   }
 
   async #serve(connection: Required<BrowserConnection>, handler: HttpHandler): Promise<void> {
@@ -77,22 +77,29 @@ export class BrowserConnections implements Disposable {
       return owner({ ...connection, begin })
     }
     if (!this.#open.has(socket)) return
-    this.#http ??= openHttp(handler)
+    this.#http ??= openHttp(handler).catch(() => {
+      // The next connection retries.
+      this.#http = null
+      return null
+    })
     const http = await this.#http
+    if (http === null)
+      return this.#open.has(socket) ? endWith(socket, '503 Service Unavailable', NOT_LOADED) : undefined
     if (http.count >= BROWSER_CONNECTIONS_MAX && !http.closeIdle()) return socket.destroy()
     if (this.#open.has(socket)) http.take(socket, connection)
   }
 
   /** Closes all connections. */
   [Symbol.dispose](): void {
-    void this.#http?.then((http) => http[Symbol.dispose]())
+    void this.#http?.then((http) => http?.[Symbol.dispose]())
     for (const socket of [...this.#open, ...this.#handed]) socket.destroy()
   }
 }
 
-function notFound(text: string): Buffer {
-  const head = ['HTTP/1.1 404 Not Found', 'content-type: text/plain', `content-length: ${Buffer.byteLength(text)}`]
-  return Buffer.from([...head, 'connection: close', '', text].join('\r\n'))
+function endWith(socket: Socket, status: string, text: string): void {
+  const head = [`HTTP/1.1 ${status}`, 'content-type: text/plain', `content-length: ${Buffer.byteLength(text)}`]
+  socket.write([Buffer.from([...head, 'connection: close', '', text].join('\r\n'))])
+  socket.end()
 }
 
 async function openHttp(handler: HttpHandler): Promise<HttpConnections> {

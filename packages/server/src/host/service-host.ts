@@ -95,14 +95,16 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   }
 
   async #judgeHealth(scope: HealthScope): Promise<JudgedHealth> {
-    const { HealthMonitor } = await import('./health-monitor.ts')
+    // If an upgrade has replaced the file, the scrape still gets the broker's own metrics, as with metrics.health=false.
+    const module = await import('./health-monitor.ts').catch(() => null)
+    if (module === null) return { groups: new Map(), metrics: '' }
     const query = async (url: string): Promise<unknown> => {
       const hosted = this.#brokers && (await this.#open(this.#brokers))
       if (hosted === null || this.#brokers === null) throw new Error('The broker is starting or stopping')
       return await hosted.threadOf(HEALTH).query(url)
     }
     const ports = { clock: systemClock, timers, logger: this.#options.ports?.logger ?? SILENT_LOGGER }
-    const open = () => new HealthMonitor({ ...ports, query, signal: this.#stop.signal })
+    const open = () => new module.HealthMonitor({ ...ports, query, signal: this.#stop.signal })
     return await getOrInsert(this.#monitors, scope.brokerId, open).judge(scope)
   }
 
