@@ -60,14 +60,21 @@ export class AuthorizerProbe {
 export class Permissions {
   readonly #probe: Pick<AuthorizerProbe, 'isEnforced'>
   readonly #client: () => Promise<Client>
+  readonly #isConfined: boolean
 
-  constructor(probe: Pick<AuthorizerProbe, 'isEnforced'>, callerClient: () => Promise<Client>) {
+  constructor(
+    probe: Pick<AuthorizerProbe, 'isEnforced'>,
+    callerClient: () => Promise<Client>,
+    { isConfined = false } = {},
+  ) {
+    this.#isConfined = isConfined
     this.#probe = probe
     this.#client = callerClient
   }
 
   /** Rejects with FORBIDDEN. Every caller may read the settings of a context. Changing them needs AlterConfigs on the cluster. */
   async require(operation: Operation, scope: string): Promise<void> {
+    await this.#confine(operation === 'describe' ? 'read' : 'write')
     if (isContextScope(scope)) return operation === 'describe' ? undefined : await this.requireAdministrator()
     if ((await this.#permitted([scope], (client, names) => reported(client, { names, operation }))).length > 0) return
     // Write and Delete imply Describe, without which brokers report no operations. AlterConfigs does not.
@@ -96,6 +103,7 @@ export class Permissions {
 
   async requireAdministrator(): Promise<void> {
     if (!(await this.#probe.isEnforced())) return
+    await this.#confine('write')
     const call = { api: DescribeCluster, request: { includeClusterAuthorizedOperations: true }, reads: true }
     // Brokers report no operations to a caller without Describe, which AlterConfigs does not imply.
     const { clusterAuthorizedOperations } = await adminRequest(await this.#client(), call, REQUEST)
@@ -122,7 +130,16 @@ export class Permissions {
 
   /** Returns the items whose subject the caller may read. */
   async readable<T extends string | { readonly subject: string }>(items: readonly T[]): Promise<T[]> {
+    await this.#confine('read')
     return await this.#permitted(items, describable)
+  }
+
+  /** A confined caller also needs the ACL with which it could do the same over Kafka's protocol. */
+  async #confine(operation: 'read' | 'write'): Promise<void> {
+    if (!this.#isConfined || !(await this.#probe.isEnforced())) return
+    if ((await reported(await this.#client(), { names: [SCHEMAS_TOPIC], operation })).length > 0) return
+    const acl = `${operation === 'read' ? 'Read' : 'Write'} on the topic '${SCHEMAS_TOPIC}'`
+    throw forbidden('the inter-broker listener without authentication', `${acl}. Use another listener`)
   }
 
   async #permitted<T extends string | { readonly subject: string }>(
@@ -157,7 +174,7 @@ async function describable(client: Client, names: readonly string[]): Promise<(s
 /** Returns the topics on which Metadata reports the operation. */
 async function reported(
   client: Client,
-  { names, operation }: { readonly names: readonly string[]; readonly operation: Operation },
+  { names, operation }: { readonly names: readonly string[]; readonly operation: Operation | 'read' },
 ): Promise<(string | null)[]> {
   const topics = names.map((name) => ({ name }))
   const request = { topics, allowAutoTopicCreation: false, includeTopicAuthorizedOperations: true }
@@ -171,7 +188,7 @@ function resourceOf(subject: string): string {
 }
 
 /** Kafka's sentinel for omitted authorized operations has only the sign bit set, so it allows no operation. */
-function allows(operations: number, operation: Operation): boolean {
+function allows(operations: number, operation: Operation | 'read'): boolean {
   return (operations & (1 << ACL_OPERATIONS[operation])) !== 0
 }
 

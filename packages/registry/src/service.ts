@@ -125,6 +125,7 @@ class Registry {
     const permissions = new Permissions(
       caller.isHost === true ? { isEnforced: async () => false } : probe,
       caller.client,
+      { isConfined: caller.isConfined === true },
     )
     const checking = { run: permissions.guardChecks(this.#ports.runCheck), fingerprints: this.#fingerprints, signal }
     const query = new URL(request.url).searchParams

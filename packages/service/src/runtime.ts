@@ -66,6 +66,7 @@ type Identity = Pick<
   | 'grant'
   | 'isHost'
   | 'isShared'
+  | 'isConfined'
   | 'security'
 >
 
@@ -268,6 +269,7 @@ export class ServiceRuntime implements AsyncDisposable {
       },
       user: login?.user ?? caller?.principal?.replace('User:', '') ?? null,
       isShared: login === null && caller?.principal == null && sharesIdentity(this.#config, rules),
+      isConfined: login === null && caller?.principal == null && rules.cluster.isInterBroker === true,
       security: () => {
         const { tls, identity } = rules.cluster
         const clientCertificate =

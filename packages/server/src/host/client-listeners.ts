@@ -14,10 +14,10 @@ const HTTP = 'HTTP'
 const MECHANISMS: readonly SaslMechanism[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN']
 
 /**
- * Returns the listeners for clients. The inter-broker listener is excluded if another listener exists, because different principals
+ * Returns the listeners for the console. The inter-broker listener is excluded if another listener exists, because different principals
  * authenticate on it, and a firewall may block it.
  */
-export function forClients(config: BrokerConfig): Listener[] {
+function forClients(config: BrokerConfig): Listener[] {
   return config.listeners.filter(({ name }) => !config.isOnlyForBrokers(name))
 }
 

@@ -61,7 +61,7 @@ async function start(protocol: string, { writer, ...more }: Record<string, strin
 }
 
 test('serves the registry and the gateway, but not the console, even on their connection, and the client says why', async () => {
-  await using inside = await start('PLAINTEXT', { writer: 'ANONYMOUS' })
+  await using inside = await start('PLAINTEXT', { writer: 'ANONYMOUS', 'super.users': 'User:admin;User:ANONYMOUS' })
   for (const path of [REGISTER, PRODUCE]) assert.match(await inside.post(path), /^200/)
   for (const path of ['/', '/api/v1/topics', '/ready'])
     assert.match(await inside.post(path), /^404 This is the inter-broker listener/)
@@ -70,6 +70,13 @@ test('serves the registry and the gateway, but not the console, even on their co
     async () => withoutPath.avro().encode('v', { topic: 'orders', part: 'value', headers: [] }),
     /404: This is the inter-broker listener/,
   )
+})
+
+test('an anonymous caller reads and changes no schemas that the ACLs of their topic protect', async () => {
+  await using inside = await start('PLAINTEXT', { writer: 'ANONYMOUS' })
+  assert.match(await inside.post(PRODUCE), /^200/)
+  assert.match(await inside.post(REGISTER), /^403 .*Write on the topic '_schemas'/)
+  assert.match(await inside.post('/registry/subjects/orders-value'), /^403 .*Read on the topic '_schemas'/)
 })
 
 const HAS_ADDRESSES = { skip: process.platform !== 'linux' && 'needs a second loopback address' }
