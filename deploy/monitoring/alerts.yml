@@ -205,7 +205,8 @@ groups:
         expr: >-
           max without (instance, broker, pod) (last_over_time(ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"}[2m])) > 900
           unless ignoring (instance, broker, pod, verdict) (last_over_time(ottla_group_verdict{verdict="catching-up"}[2m])
-          unless ignoring (instance, broker, pod, verdict) last_over_time(ottla_group_verdict{verdict=~"behind|stuck|stopped"}[3m]))
+          unless ignoring (instance, broker, pod, verdict) last_over_time(ottla_group_verdict{verdict=~"behind|stuck|stopped"}[3m])
+          unless ignoring (instance, broker, pod, verdict, topic, partition) last_over_time(ottla_group_stuck[3m]))
         for: 5m
         labels: { severity: page }
         annotations:

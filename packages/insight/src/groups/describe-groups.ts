@@ -184,7 +184,7 @@ function progressOf(
   const { current = [], left = [] } = Object.groupBy(all, ({ topic }) => (topics.has(topic) ? 'left' : 'current'))
   const shrinking = shrinkingOf(current)
   return {
-    current: withBacklog(current, shrinking),
+    current: withBacklog(current, { members: group.members, shrinking }),
     left: left.map((one) => (one.verdict === 'not-reached' ? { ...one, verdict: 'stopped' } : one)),
     shrinking,
   }
@@ -210,7 +210,7 @@ function summaryOf(group: GroupDescription, all: readonly PartitionLag[]): Group
   const unread = left.filter((one) => (one.waitingMs ?? 0) > LATE_SECONDS * 1000 || one.expired !== undefined)
   const expired = Array.from(
     Map.groupBy(
-      lags.filter((one) => one.expired !== undefined),
+      all.filter((one) => one.expired !== undefined),
       ({ topic }) => topic,
     ),
     ([topic, own]) => ({ topic, offsets: own.reduce((sum, one) => sum + one.expired!, 0) }),

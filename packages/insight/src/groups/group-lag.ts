@@ -16,6 +16,9 @@ const TREND_MS_MIN = 30_000
 /** The timeout for a group's requests, which is long enough for a coordinator or leader failover. */
 export const GROUP_MS_MAX = 5_000
 
+/** A running consumer of an idle partition does not commit past the markers of overlapping transactions, or past a short aborted one. */
+const IDLE_MARKERS_MAX = 16
+
 /** The maximum number of (group, partition) pairs that are evaluated at once. */
 const ROWS_MAX = 2_000
 
@@ -180,9 +183,10 @@ async function withHealth({ client, memory }: GroupAccess, rows: readonly Commit
  * The lag counts only retained records, so the rest of the distance to the end has been deleted. A single offset is no evidence: it is
  * usually the marker of the last transaction. The lag of a share group also omits completed records.
  */
-function expiredOf({ offset, endOffset, lag, commits }: CommittedRow): number {
+function expiredOf({ offset, endOffset, lag, commits, hasMembers }: CommittedRow): number {
   const deleted = endOffset - offset - lag!
-  return commits && offset >= 0 && deleted > 1 ? deleted : 0
+  const markersMax = hasMembers && lag === 0 ? IDLE_MARKERS_MAX : 1
+  return commits && offset >= 0 && deleted > markersMax ? deleted : 0
 }
 
 function needsHistory(oldest: RecordTime, nowMs: number): boolean {

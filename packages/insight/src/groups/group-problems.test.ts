@@ -22,6 +22,7 @@ const PROBLEMS: [group: Partial<GroupSummary>, problem: string | null][] = [
   [{ lagSeconds: 901 }, 'error group-late'],
   [{ lagSeconds: 901, keepsUp: true }, null],
   [{ lagSeconds: 901, verdict: 'catching-up' }, 'warning group-late'],
+  [{ lagSeconds: 901, verdict: 'catching-up', stuck }, 'error group-stuck'],
   [{ lagSeconds: 900, stuck }, 'warning group-stuck'],
   [{ lagSeconds: 901, name: 'mails.retry-dead' }, null],
   [{ lagSeconds: 901, protocol: 'share' }, null],
@@ -183,6 +184,19 @@ test('records that were deleted unread are a problem beside the lag, until the g
   assert.deepEqual(await judgeWithout(4), ['fine', undefined])
 })
 
+test('a running group has lost no records if only a few markers may have followed its offset', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { client, memory, send } = await open(stack)
+  await using consumer = await GroupConsumer.join(client, { group: 'billing', topics: ['orders'], autoCommit: false })
+  await consumer.ready()
+  const expiredAfter = async (length: number) => {
+    await Promise.all(Array.from({ length }, () => send(20)))
+    await deleteRecords(client, [{ topic: 'orders', partition: 1, beforeOffset: 'end' }])
+    return (await judgeGroups({ client, memory }, ['billing']))[0]!.expired?.[0]?.offsets
+  }
+  assert.deepEqual([await expiredAfter(16), await expiredAfter(1)], [undefined, 17])
+})
+
 const BACKLOGS: [verdicts: PartitionLag['verdict'][], shrinking: number | null, isStuck: boolean][] = [
   [['catching-up', 'not-reached'], 1, false],
   [['catching-up', 'stuck'], 1, false],
@@ -196,7 +210,21 @@ const BACKLOGS: [verdicts: PartitionLag['verdict'][], shrinking: number | null, 
 test('a partition that waits for its turn in a shrinking backlog is not stuck', () => {
   const row = { group: 'g', topic: 't', committed: 0, end: 9, lag: 9, waitingMs: 20 * MINUTE_MS, shrinking: 0 }
   for (const [verdicts, shrinking, expected] of BACKLOGS) {
-    const partitions = verdicts.map((verdict, partition) => ({ ...row, partition, verdict }))
-    assert.equal(withBacklog(partitions, shrinking).some(isStuck), expected, `${verdicts} at ${shrinking}`)
+    const partitions = verdicts.map((verdict, partition) => ({
+      ...row,
+      partition,
+      verdict,
+      consumedInMinute: 1 - partition,
+    }))
+    const apart = partitions.map((one) => ({ assignment: [one] }))
+    assert.ok(
+      withBacklog(partitions, { members: apart, shrinking }).some(isStuck),
+      "Another member's progress is no excuse",
+    )
+    assert.equal(
+      withBacklog(partitions, { members: [{ assignment: partitions }], shrinking }).some(isStuck),
+      expected,
+      `${verdicts} at ${shrinking}`,
+    )
   }
 })

@@ -28,13 +28,29 @@ export function leftTopics(
 }
 
 /**
- * A consumer may work through a backlog one partition at a time. So while the group's total lag shrinks, the partitions that it has not
- * reached are catching up too. Java's consumer keeps committing their offsets, so they look stuck while another one is catching up.
+ * A consumer may work through a backlog one partition at a time. So while the group's total lag shrinks, the partitions that an advancing
+ * member has not reached are catching up too. Java's consumer keeps committing their offsets, so they look stuck meanwhile.
  */
-export function withBacklog(partitions: readonly PartitionLag[], shrinking: number | null): readonly PartitionLag[] {
+export function withBacklog(
+  partitions: readonly PartitionLag[],
+  {
+    members,
+    shrinking,
+  }: {
+    readonly members: readonly Pick<GroupDescription['members'][number], 'assignment'>[]
+    readonly shrinking: number | null
+  },
+): readonly PartitionLag[] {
   if (shrinking === null || shrinking <= 0) return partitions
-  const isBusy = partitions.some(({ verdict }) => verdict === 'catching-up')
-  const waits = ({ verdict }: PartitionLag): boolean => verdict === 'not-reached' || (verdict === 'stuck' && isBusy)
+  const owners = new Map(
+    members.flatMap(({ assignment }, i) => assignment.map((one) => [`${one.partition} ${one.topic}`, i])),
+  )
+  const ownerOf = ({ topic, partition }: PartitionLag) => owners.get(`${partition} ${topic}`)
+  const advancing = new Set(partitions.filter(({ consumedInMinute = 0 }) => consumedInMinute > 0).map(ownerOf))
+  const inBacklog = new Set(partitions.filter(({ verdict }) => verdict === 'catching-up').map(ownerOf))
+  const waits = (one: PartitionLag): boolean =>
+    advancing.has(ownerOf(one)) &&
+    (one.verdict === 'not-reached' || (one.verdict === 'stuck' && inBacklog.has(ownerOf(one))))
   return partitions.map((one) => (waits(one) ? { ...one, verdict: 'catching-up' } : one))
 }
 
@@ -76,9 +92,9 @@ function* offsetProblems({ name, expired = [], unsubscribed = [] }: GroupSummary
     yield {
       ...shared,
       kind: 'group-records-expired',
-      message: `Group "${name}" has lost up to ${count} records of topic ${topic}${more(expired)}, which were deleted unread.`,
+      message: `Group "${name}" may have lost up to ${count} records of topic ${topic}${more(expired)}, which were deleted before it committed them.`,
       advice:
-        'Raise the retention, and produce them again if you need them. To accept the loss, run: ottla group reset-offsets',
+        'Raise the retention, and check what the application is missing. To accept the loss, run: ottla group reset-offsets',
       code: 'group-late',
       values: { group: name, minutes: 0, topic, expired: count },
     }
@@ -105,7 +121,8 @@ function problemOf(
   const minutes = Math.floor(seconds / 60)
   const problem = (code: GroupProblemCode, message: string, advice: string): GroupProblem => ({
     kind: code,
-    severity: isLate && seconds > VERY_LATE_SECONDS && verdict !== 'catching-up' ? 'error' : 'warning',
+    severity:
+      isLate && seconds > VERY_LATE_SECONDS && (verdict !== 'catching-up' || stuck.length > 0) ? 'error' : 'warning',
     subject: name,
     sinceMs: code === 'group-ahead' ? null : nowMs - seconds * 1000,
     message,
