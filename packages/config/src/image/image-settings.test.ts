@@ -182,6 +182,8 @@ const STRAY_LIMITS: [key: string, text: string, ofFiles: Texts, applies: boolean
   ['offsets.retention.minutes', '43200', {}, true],
   ['offsets.retention.minutes', '-1', {}, false],
   ['log.local.retention.ms', '-1', {}, false],
+  ['log.retention.hours', '-1', { 'log.retention.ms': '1000' }, false],
+  ['log.retention.check.interval.ms', '3600000', {}, false],
   ['log.cleanup.policy', 'compact', {}, false],
 ]
 
@@ -193,4 +195,6 @@ test("a stray variable of Bitnami's applies if it keeps records longer, and is r
     )
     assert.deepEqual([settings, warnings.length], applies ? [{ [key]: text }, 0] : [{}, 1], `${key}=${text}`)
   }
+  const bySize = derive({ KAFKA_CFG_LOG_RETENTION_HOURS: '-1', KAFKA_CFG_LOG_RETENTION_BYTES: '1000000' })
+  assert.match(bySize.warnings.join(), /the disk may fill up/)
 })

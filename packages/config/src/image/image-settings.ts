@@ -95,22 +95,29 @@ function addVariables(
       draft.warnings.push(`${name} ${ONLY_FOR_BITNAMI}. Use ${plain}`)
     else draft.settings[key] = text
   }
+  const hasLongerTime = RETENTION_UNITS_MS.keys().some((key) => key in draft.settings)
   Object.assign(draft.settings, own.settings)
+  if (hasLongerTime && environment['KAFKA_CFG_LOG_RETENTION_BYTES'] && !draft.values.has('log.retention.bytes'))
+    draft.warnings.push(
+      'The retention time applies, but no limit of the size, so the disk may fill up. Set KAFKA_LOG_RETENTION_BYTES',
+    )
   return { others, misspelt }
 }
 
 /**
- * Whether a limit keeps everything that the settings in force keep. No cleanup policy does, because compaction deletes records too. Local
- * retention only chooses where records are.
+ * Whether a limit would take effect, and keep everything that the settings in force keep. No cleanup policy does, because compaction
+ * deletes records too. Local retention only chooses where records are.
  */
 function retainsAsLong(key: string, text: string, inForce: ImageSources['ofFiles']): boolean {
   const definition = BROKER_KEYS.get(key)
-  if (definition === undefined || violation(definition, text) !== null || key.startsWith('log.local.')) return false
+  if (definition === undefined || violation(definition, text) !== null || /^log\.local\.|interval/.test(key))
+    return false
   if (key === 'log.retention.time.basis') return true
   const limitOf = (name: string, value: string | null): number =>
     Number(value) < 0 ? Number.POSITIVE_INFINITY : Number(value) * (RETENTION_UNITS_MS.get(name) ?? 1)
   const synonyms = RETENTION_UNITS_MS.has(key) ? [...RETENTION_UNITS_MS.keys()] : [key]
   const present = synonyms.find((name) => inForce[name]) ?? synonyms.at(-1)!
+  if (synonyms.indexOf(present) < synonyms.indexOf(key)) return false
   return limitOf(key, text) >= limitOf(present, inForce[present] ?? BROKER_KEYS.get(present)!.defaultValue)
 }
 
