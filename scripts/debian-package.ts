@@ -30,6 +30,8 @@ const FILES: Readonly<Record<string, readonly [source: string, mode: number]>> =
   'DEBIAN/postinst': ['postinst', 0o755],
   'DEBIAN/prerm': ['prerm', 0o755],
   'DEBIAN/postrm': ['postrm', 0o755],
+  'DEBIAN/conffiles': ['conffiles', 0o644],
+  'etc/needrestart/conf.d/ottla.conf': ['needrestart.conf', 0o644],
   'lib/systemd/system/ottla.service': ['../ottla.service', 0o644],
   'usr/bin/ottla': ['ottla', 0o755],
   'usr/share/doc/ottla/copyright': ['copyright', 0o644],
