@@ -155,7 +155,7 @@ async function replaceMachine(site: Site, storeUrl: string): Promise<void> {
   await site.untilMetric('ottla_problem{kind="brokers-missing"}')
   if (site.options.store === 'etcd') {
     await site.untilMetric('ottla_problem{subject="etcd member kafka2:2379"}')
-    assert.match(await site.operate('ottla broker can-stop 2'), /Warning: The etcd member kafka2:2379/)
+    assert.match(await site.operate('ottla broker can-stop 2 2>&1'), /Warning: The etcd member kafka2:2379/)
     const access = block('production', 'endpoint health').replace('https://kafka2:2379,', '')
     const [id] = /^\w+(?=, started, kafka2)/m.exec(await survivor.run(`${access}etcdctl member list`))!
     await survivor.run(access + block('production', 'member remove').replace('remove ID', `remove ${id}`))

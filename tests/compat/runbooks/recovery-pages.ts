@@ -18,7 +18,7 @@ export async function backup(page: ManualPage): Promise<void> {
   await waitUntil('the original to pass the backup', () => versions.add(ownerObject()).size >= 3)
   await continued.stop()
 
-  await page.run('mv ')
+  await page.run('ottla.old')
   await using restored = await startBroker(page, { settings })
   await page.run('ottla topic list\n')
   const { remedy } = await untilLogged(restored, 'object-store-lease.in-use')

@@ -61,18 +61,14 @@ export async function canStop(
       context,
       json({ brokers, canStop: rows.length === 0, partitions: shortfalls, ...(warnings.length > 0 && { warnings }) }),
     )
-  else if (rows.length === 0)
-    await print(context, `Yes: ${brokersText(brokers)} can stop now\n${warningsText(warnings)}`)
-  else
-    await print(
-      context,
-      table(['TOPIC', 'PARTITION', 'LEFT IN SYNC', 'MINIMUM', 'WAITS FOR'], rows) + warningsText(warnings),
-    )
+  else if (rows.length === 0) await print(context, `Yes: ${brokersText(brokers)} can stop now\n`)
+  else await print(context, table(['TOPIC', 'PARTITION', 'LEFT IN SYNC', 'MINIMUM', 'WAITS FOR'], rows))
+  warn(context, warnings)
   if (rows.length > 0) throw new CommandError(`Not now: ${shortfallText(brokers, shortfalls)}`)
 }
 
-function warningsText(warnings: readonly string[]): string {
-  return warnings.map((warning) => `Warning: ${warning}\n`).join('')
+function warn({ streams }: CommandContext, warnings: readonly string[]): void {
+  for (const warning of warnings) streams.writeError(`Warning: ${warning}\n`)
 }
 
 interface RestartOptions extends StopOptions {
@@ -103,10 +99,11 @@ export async function restart(context: CommandContext, ids: readonly number[], o
     down.length === 0
       ? ''
       : `To run the command for ${brokersText(down)} first, as a rollback must, add --include-stopped.\n`
-  const omission = omitted.length === 0 ? '' : `Not running, and so left out: ${brokersText(omitted)}.\n${hint}`
+  const omission = omitted.length === 0 ? '' : `Not running, and so left out: ${brokersText(omitted)}.\n`
   const unavailable = unavailableRows(steps, replication)
-  const warnings = warningsText(await storeWarnings(client, replication, { signal }))
-  await print(context, planText(steps, { replication, unavailable }) + omission + warnings)
+  await print(context, planText(steps, { replication, unavailable }) + omission)
+  if (hint !== '') context.streams.writeError(hint)
+  warn(context, await storeWarnings(client, replication, { signal }))
   if (unavailable.length > 0 && !allowsUnavailable)
     throw new CommandError('Nothing was restarted. Add replicas to these topics, or pass --allow-unavailable')
   if (!execute)
