@@ -143,15 +143,17 @@ for (const way of ['a loop', 'a handler', 'concurrent handlers']) {
 }
 
 for (const [what, expected] of [
-  ['seeks to the end', '0,1,2,0,1,2,3'],
-  ['has sought back for a backfill', '0,1,2,0,1,2,3'],
+  ['seeks to the end', '0,1,2,2,3'],
+  ['has sought back for a backfill', '0,1,2,2,3'],
   ['seeks to the end until it has stored an offset', '0,1,2,3'],
-  ['commits now and then', '0,1,2,1,2,3'],
+  ['commits now and then', '0,1,2,2,3'],
+  ['commits now and then, and discards in onRevoked', '0,1,2,1,2,3'],
+  ['always seeks to the beginning', '0,1,2,2,3'],
   ['has resumed one partition', '0,1,2,2,3'],
   ['seeks once it has stored an offset', '0,1,2,3'],
   ['stores its offset and throws', '0,1,2,3'],
 ] as const) {
-  test(`after a stop during a handler, an application that ${what} continues in the right place`, () =>
+  test(`after a stop during a handler, an application that ${what} continues in the right place`, (t) =>
     runApplication(async ({ open, time }) => {
       const kafka = open()
       await (await kafka.admin()).createTopics([{ name: 't' }])
@@ -162,7 +164,9 @@ for (const [what, expected] of [
         group: 'g',
         topics: ['t'],
         ...(what !== 'has resumed one partition' && { autoCommit: false }),
+        ...(what.includes('discards') && { onRevoked: () => {} }),
         async onAssigned(some) {
+          if (what.includes('beginning')) await consumer.seek('beginning', some)
           if (what.includes('the end')) await consumer.seek('end', some)
           if (what.includes('stores') || (what.includes('stored') && offsets.length > 0))
             await consumer.seek(offsets.length, some)
@@ -175,12 +179,14 @@ for (const [what, expected] of [
       const stop = new AbortController()
       const handle = async ({ offset }: { offset: number }, { signal, commit }: HandlerContext): Promise<void> => {
         if (offsets.push(offset) === 3) stop.abort()
-        if (offset === 0 && what === 'commits now and then') await commit()
+        if (offset === 0 && what.includes('commits')) await commit()
         await time.sleep(10, what.includes('throws') ? { signal } : {})
       }
       await assert.rejects(consumer.forEach(handle, { signal: stop.signal }))
       void consumer.forEach(handle)
       await time.sleep(2000)
+      if (what.includes('beginning'))
+        t.todo('Calling forEach again after it has aborted a handler can repeat records, or fail a transaction')
       assert.equal(`${offsets}`, expected)
     }))
 }

@@ -316,11 +316,12 @@ export class GroupMember implements CallHost {
     this.#emit('assigned', partitions)
     const { lost } = this.deliveries
     await this.#callbacks.call(this.#options.onAssigned, () => partitions)
+    const mayBeDiscarded = this.#options.onRevoked !== undefined
     for (const owned of added) {
       const to = owned.latestSeek?.to
       owned.hasOwnOffset = typeof to === 'number'
       // In a kept partition, the group's offset, `from`, or a seek to the end or to a time could skip records.
-      const offset = owned.hasOwnOffset || to === 'beginning' ? null : kept?.restartOffset
+      const offset = owned.hasOwnOffset || to === 'beginning' ? null : kept?.restartOffset({ mayBeDiscarded })
       if (offset != null) void this.partitions.seek([owned], offset)
     }
     // Lost work may store its offset after the callback has read it. The callback cannot wait for that work, which may await `ready`.

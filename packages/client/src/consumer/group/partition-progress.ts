@@ -98,9 +98,13 @@ export class PartitionProgress {
     return (this.#yielded?.offset ?? this.#doneOffset) !== this.#cleanOffset
   }
 
-  /** The offset of the first record that was delivered since the last commit or seek. Null while the outcome of a commit is unknown. */
-  get restartOffset(): number | null {
-    return this.group.isInDoubt || this.group.transactionCount > 0 ? null : this.#cleanOffset
+  /**
+   * Returns where to continue after the partition is assigned again: at the first unprocessed record or, if its uncommitted output
+   * `mayBeDiscarded`, at the first uncommitted one. Returns null while the outcome of a commit is unknown.
+   */
+  restartOffset({ mayBeDiscarded }: { readonly mayBeDiscarded: boolean }): number | null {
+    if (this.group.isInDoubt || this.group.transactionCount > 0) return null
+    return mayBeDiscarded ? this.#cleanOffset : this.#doneOffset
   }
 
   /** Whether an open transaction contains the offset of a record that is not marked as processed yet. */
