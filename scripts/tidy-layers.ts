@@ -116,6 +116,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'remote',
     'diskless',
     'maintenance',
+    'health',
   ],
   'packages/broker/src/coordinator/': ['runtime', 'share', 'group', 'transaction'],
   'packages/broker/src/handlers/': ['fetch-session', 'request', 'partitions', 'config', 'fetch', 'produce', 'share'],

@@ -292,6 +292,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The replication factor of __share_group_state. If not set, it grows as brokers join, up to three.',
   'share.coordinator.state.topic.segment.bytes': 'The segment size of __share_group_state.',
   'share.coordinator.write.timeout.ms': 'How long the share coordinator waits for a write to be committed.',
+  'slow.disk.demotion.enable':
+    'Whether the replicas on a disk that is far slower than those of other brokers, or hangs for 5 s, give up their leaderships and leave the ISR, where enough other replicas stay in sync. A slow disk is reported in either case.',
   'socket.listen.backlog.size':
     'The maximum number of connections in the accept queue, and of connections that are delayed by max.connection.creation.rate.',
   'socket.request.max.bytes': 'The broker closes a connection that sends a larger request.',

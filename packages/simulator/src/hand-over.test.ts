@@ -33,6 +33,7 @@ async function fixture({
     cluster,
     time,
     client,
+    producer,
     id,
     others,
     create,
@@ -105,8 +106,15 @@ for (const isController of [false, true]) {
     const startMs = time.monotonicMs()
     await w.put('b')
     const waitedMs = time.monotonicMs() - startMs
-    assert.ok(waitedMs > HUNG_MS && waitedMs < HUNG_MS + (isController ? 15_000 : 5000), `${waitedMs} ms`)
-    await time.run(HUNG_MS)
+    assert.ok(waitedMs > HUNG_MS && waitedMs < HUNG_MS + 5000, `${waitedMs} ms`)
+    await time.run(20_000)
+    const reports = cluster
+      .logger(w.others[0]!)
+      .lines.filter(({ fields }) => fields.event === 'log-directory.peer-hung')
+    assert.deepEqual(
+      reports.map(({ fields }) => fields['subject']),
+      [`${id}`],
+    )
     assert.deepEqual([cluster.image.sessions.has(id), state().isr.toSorted()], [false, w.others])
     cluster.disk(id).releaseSyncs()
     await time.untilTrue(() => state().leader === id, 15_000)
@@ -114,6 +122,26 @@ for (const isController of [false, true]) {
     assert.deepEqual([await w.read(), await w.read('sole')], [['a', 'b', 'c'], ['a']])
   })
 }
+
+test('a leader that hands over because its disk hangs loses no record with acks=1', async () => {
+  await using w = await fixture({ settings: { 'slow.disk.demotion.enable': 'true' } })
+  const { cluster, time, id } = w
+  const client = await cluster.client()
+  const producer = new Producer(client, { acks: 1 })
+  const values = Array.from({ length: 60 }, (_, at) => `${at}`)
+  cluster.disk(id).holdSyncs()
+  // The hang is noticed once an fsync is pending.
+  const waiting = w.producer.send('sole', { partition: 0, value: 'b' })
+  for (const value of values) {
+    await time.until(producer.send('t', { partition: 0, value }))
+    await time.run(200)
+  }
+  const { leader } = w.state()
+  cluster.disk(id).releaseSyncs()
+  await time.until(waiting)
+  await time.until(producer[Symbol.asyncDispose]().then(() => client[Symbol.asyncDispose]()))
+  assert.deepEqual([leader, await w.read()], [w.others[0], ['a', ...values]])
+})
 
 test('a broker with one hung disk of two hands over, and keeps its session and its sole replicas', async () => {
   await using w = await fixture({ twoDirectories: [1, 2, 3] })

@@ -30,9 +30,10 @@ export { IDLE_MS, IdleLogUnloader } from './idle-log-unloader.ts'
 export { journalFilesIn } from './journal/journal-files.ts'
 export { Log } from './log.ts'
 export type { LogHistory } from './log-changes.ts'
-export { CorruptLogError, LogOfflineError, RemoteLogError } from './log-errors.ts'
+export { CorruptLogError, isDiskFault, LogOfflineError, RemoteLogError } from './log-errors.ts'
 export type { LogOptions } from './log-opening.ts'
 export type { CompactionSources } from './log-segments.ts'
+export type { ReadFault, ReadObserver } from './log-state.ts'
 export { type IdleProducerLimits, ProducerBudget } from './producers/producer-budget.ts'
 export {
   type DescribedProducer,

@@ -16,6 +16,13 @@ export class CorruptLogError extends Error {
   override readonly name = 'CorruptLogError'
 }
 
+const SHORTAGES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])
+
+/** Whether an error shows a fault of the disk or of its files, rather than a lack of space, file descriptors or memory. */
+export function isDiskFault(error: unknown): error is Error {
+  return error instanceof CorruptLogError || (error instanceof DiskError && !SHORTAGES.has(error.code))
+}
+
 /** Whether an operation failed because the disk, or the user's quota, has no free space. */
 export function isDiskFull(error: unknown): boolean {
   return error instanceof DiskError && (error.code === 'ENOSPC' || error.code === 'EDQUOT')

@@ -24,6 +24,23 @@ export interface LogObserver {
    * Rejects with DiskError.
    */
   lowerCheckpoints(offset: number): Promise<void>
+  readonly reads?: ReadObserver
+}
+
+/** The owner's part in the reads of records from segment files. */
+export interface ReadObserver {
+  /** Whether a read at this offset checks CRCs, and that offsets lie within the log. Otherwise that is left to the client. */
+  isCheckedAt(offset: number): boolean
+  /** Called before the read rejects. The log stays online. */
+  faulted(fault: ReadFault): void
+}
+
+export interface ReadFault {
+  /** The offset that could not be read. */
+  readonly offset: number
+  /** The base offset of its segment. */
+  readonly segmentOffset: number
+  readonly error: Error
 }
 
 export interface LogRange {

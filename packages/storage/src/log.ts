@@ -10,6 +10,7 @@
  * the end of the iteration. The observer is notified of the write and of the fsync; other callers wait with `whenWritten` and `whenSynced`.
  * The caller must not append during a truncation.
  */
+
 import { assert } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
 import type { Clock } from '@ottla/base/time'
@@ -23,6 +24,7 @@ import {
   batchMaxTimestamp,
   batchProducerId,
   batchSize,
+  endOffsetOf,
   isControl,
 } from '@ottla/protocol/records'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
@@ -45,6 +47,7 @@ import { BatchDecoder } from './segment/batch-decoder.ts'
 import { RELATIVE_OFFSET_MAX } from './segment/index-entries.ts'
 import type { LogFiles } from './segment/log-files.ts'
 import { OFFSET_ENTRY_BYTES } from './segment/offset-index.ts'
+import { LARGE_BLOCK_BYTES } from './segment/open-segments.ts'
 import type { Segment } from './segment/segment.ts'
 import type { IndexedBatch, SegmentTimestamps } from './segment/segment-indexes.ts'
 import { TIME_ENTRY_BYTES } from './segment/time-index.ts'
@@ -121,7 +124,7 @@ export class Log {
     this.leaderEpochs = leaderEpochs
     this.#writer = writer
     this.#segments = segments
-    this.#reads = new SegmentReads(segments, { openSegments: logFiles.openSegments, leaderEpochs })
+    this.#reads = new SegmentReads(segments, { openSegments: logFiles.openSegments, leaderEpochs, state })
     const rule = options.marks ?? DEFAULT_CHECKPOINT_RULE
     // Both components share one options object, to save memory in each log.
     const shared = { state, writer, segments, tail, producers, leaderEpochs, logFiles, clock, rule }
@@ -430,6 +433,24 @@ export class Log {
       this.#state.throwIfFailed()
     }
     return this.#reads.read(request)
+  }
+
+  /**
+   * Reads as many batches as one read of a fetch can, from their files even if they are in memory, and checks them. Resolves to the offset
+   * after them. Rejects like `read`.
+   */
+  async checkBatches(from: number): Promise<number> {
+    this.#state.throwIfFailed()
+    let offset = Math.max(from, this.logStartOffset)
+    for (let maxBytes = LARGE_BLOCK_BYTES; maxBytes > 0 && this.isUsable && offset < this.writtenOffset; ) {
+      const { writtenOffset: maxOffset } = this
+      const lease = await this.#reads.read({ offset, maxOffset, maxBytes, minOneBatch: true, isChecked: true })
+      if (lease.kind !== 'records') return lease.kind === 'end' ? maxOffset : offset
+      offset = endOffsetOf(lease.parts[0]!)
+      maxBytes -= lease.bytes
+      lease.release()
+    }
+    return offset
   }
 
   /** Whether `lend` is worth calling for the records in the range [`from`, `to`). It costs a reader at the end of the log almost nothing. */

@@ -10,7 +10,9 @@
  */
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchSize } from '@ottla/protocol/records'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
+import { isDiskFault } from './log-errors.ts'
 import type { LogSegments } from './log-segments.ts'
+import type { LogState } from './log-state.ts'
 import { noRecords, type RangeLease, type ReadLease, type ReadRequest } from './read-lease.ts'
 import type { Span } from './segment/batch-search.ts'
 import { RANGE_BYTES } from './segment/header-checksums.ts'
@@ -34,11 +36,13 @@ export class SegmentReads {
   readonly #segments: LogSegments
   readonly #openSegments: OpenSegments
   readonly #leaderEpochs: LeaderEpochs
+  readonly #state: LogState
 
   constructor(
     segments: LogSegments,
-    { openSegments, leaderEpochs }: { openSegments: OpenSegments; leaderEpochs: LeaderEpochs },
+    { openSegments, leaderEpochs, state }: { openSegments: OpenSegments; leaderEpochs: LeaderEpochs; state: LogState },
   ) {
+    this.#state = state
     this.#leaderEpochs = leaderEpochs
     this.#segments = segments
     this.#openSegments = openSegments
@@ -78,13 +82,21 @@ export class SegmentReads {
     } catch (error) {
       // The segment was truncated or replaced during the read. The caller retries.
       if (changes !== this.#segments.changes) return null
+      if (isDiskFault(error) && !segment.isRetired)
+        this.#state.observer?.reads?.faulted({ offset: request.offset, segmentOffset: segment.baseOffset, error })
       throw error
     }
   }
 
   async #readVerified(segment: Segment, request: ReadRequest): Promise<ReadLease | null> {
     this.#noticeEviction(segment, request)
-    const lease = await readSegment(segment, request, this.#openSegments)
+    const { observer, logEndOffset } = this.#state
+    const { isChecked = observer?.reads?.isCheckedAt(request.offset) } = request
+    const lease = await readSegment(
+      segment,
+      isChecked ? { ...request, checkedEndOffset: logEndOffset } : request,
+      this.#openSegments,
+    )
     const doubtful = this.#doubtfulBytes(segment, request, lease)
     try {
       if (doubtful !== null) await segment.verifyChecksums(doubtful)

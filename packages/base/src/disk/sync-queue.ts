@@ -16,6 +16,7 @@ import { assert } from '../assert.ts'
 import { BoundedQueue } from '../bounded-queue.ts'
 import { Counter } from '../counters.ts'
 import { type Deferred, deferred } from '../deferred.ts'
+import type { Clock } from '../time/clock.ts'
 import { nextTurn } from '../time/timers.ts'
 import { type Disk, DiskError, type DiskFile } from './disk.ts'
 import { SharedSyncs, type SharedSyncsOptions } from './shared-syncs.ts'
@@ -32,6 +33,21 @@ const WAITING_MAX = 2 ** 20
 export interface SyncProgress {
   readonly started: number
   readonly ended: number
+}
+
+/** Live totals of the successful fsyncs of single files and directories on one disk. The time excludes the wait in the queue. */
+export interface SyncTimes {
+  readonly count: number
+  readonly totalMs: number
+}
+
+interface SyncQueueOptions {
+  /** It is divided among the directories, and each directory gets at least 1. */
+  readonly concurrency?: number
+  /** By default all files share one queue. */
+  readonly directories?: readonly string[]
+  /** Without a clock, `SyncTimes.totalMs` stays 0. */
+  readonly clock?: Pick<Clock, 'monotonicMs'>
 }
 
 /** A file that was opened for one fsync. */
@@ -61,6 +77,7 @@ interface Lane {
   isInBackground: boolean
   running: number
   readonly progress: { started: number; ended: number }
+  readonly times: { count: number; totalMs: number }
   shared: SharedSyncs | null
   /** The latest rename of a log that allows sharing, until it has ended. */
   lastRename: Promise<void> | null
@@ -75,6 +92,7 @@ export class SyncQueue {
   readonly syncs = new Counter()
   readonly failures = new Counter()
   readonly #disk: Disk
+  readonly #clock: Pick<Clock, 'monotonicMs'>
   /** The maximum number of concurrent tasks per directory. */
   readonly #concurrency: number
   readonly #tasks = new Map<Task['key'], Task>()
@@ -84,11 +102,11 @@ export class SyncQueue {
   /** The number of undisposed calls of `allowSharing`, by directory. */
   readonly #sharing = new Map<string, number>()
 
-  /** `concurrency` is divided among the directories, and each directory gets at least 1. By default all files share one queue. */
-  constructor(disk: Disk, options: { concurrency?: number; directories?: readonly string[] } = {}) {
+  constructor(disk: Disk, options: SyncQueueOptions = {}) {
     const { concurrency = SYNC_CONCURRENCY_DEFAULT, directories = [''] } = options
     assert(concurrency >= 1 && directories.length >= 1, `Invalid fsync concurrency ${concurrency}`)
     this.#disk = disk
+    this.#clock = options.clock ?? { monotonicMs: () => 0 }
     this.#concurrency = Math.max(1, Math.floor(concurrency / directories.length))
     this.#lanes = directories.map((directory) => {
       const queue = () => new BoundedQueue<Task>({ lengthMax: WAITING_MAX })
@@ -100,6 +118,7 @@ export class SyncQueue {
         isInBackground: false,
         running: 0,
         progress,
+        times: { count: 0, totalMs: 0 },
         shared: null,
         lastRename: null,
       }
@@ -158,6 +177,19 @@ export class SyncQueue {
     return this.#laneOf(directory).progress
   }
 
+  timesOf(directory: string): SyncTimes {
+    return this.#laneOf(directory).times
+  }
+
+  /** Counts an operation that bypasses the queue in the progress of its directory, so that a hang is noticed. Returns `operation`. */
+  track(path: string, operation: Promise<void>): Promise<void> {
+    const { progress } = this.#laneOf(path)
+    const end = (): void => void progress.ended++
+    progress.started++
+    operation.then(end, end)
+    return operation
+  }
+
   /**
    * Resolves when a sync that started after this call has completed, which covers all earlier writes. If the sync fails, all
    * requests that share it reject with its DiskError.
@@ -188,7 +220,7 @@ export class SyncQueue {
       const opened = open()
       if (opened === null) return
       try {
-        await this.#counted(() => opened.file.sync())()
+        await this.#counted(path, () => opened.file.sync())()
       } finally {
         opened.release()
       }
@@ -198,13 +230,7 @@ export class SyncQueue {
   /** Like `sync`, but bypasses the queue, for a file that many other files depend on. The caller must request one fsync at a time. */
   async syncAtOnce(file: DiskFile): Promise<void> {
     this.requests.add()
-    const { progress } = this.#laneOf(file.path)
-    progress.started++
-    try {
-      await this.#counted(() => file.sync())()
-    } finally {
-      progress.ended++
-    }
+    await this.track(file.path, this.#counted(file.path, () => file.sync())())
   }
 
   /** Like `sync`, for a directory: covers all entries that were created, renamed or removed before the call. */
@@ -223,7 +249,7 @@ export class SyncQueue {
 
   #syncInBackground(directory: string, isNeeded: () => boolean): Promise<void> {
     const lane = this.#laneOf(directory)
-    const sync = this.#counted(() => this.#disk.syncNames(directory))
+    const sync = this.#counted(directory, () => this.#disk.syncNames(directory))
     const run = async (): Promise<void> => {
       if (!isNeeded()) return
       lane.isInBackground = true
@@ -303,14 +329,18 @@ export class SyncQueue {
 
   #countedSync(key: DiskFile | string, path: string, sync: () => Promise<void>): Promise<void> {
     this.requests.add()
-    return this.#sharedOr(path, () => this.#request(key, path, this.#counted(sync)))
+    return this.#sharedOr(path, () => this.#request(key, path, this.#counted(path, sync)))
   }
 
-  #counted(sync: () => Promise<void>): () => Promise<void> {
+  #counted(path: string, sync: () => Promise<void>): () => Promise<void> {
     return async () => {
       try {
+        const startMs = this.#clock.monotonicMs()
         await sync()
         this.syncs.add()
+        const { times } = this.#laneOf(path)
+        times.count++
+        times.totalMs += this.#clock.monotonicMs() - startMs
       } catch (error) {
         this.failures.add()
         throw error

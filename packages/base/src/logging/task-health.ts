@@ -24,6 +24,8 @@ const SHOWN_MS = {
   'coordinator-load': 15 * MINUTE_MS,
   'dead-letters': 15 * MINUTE_MS,
   'disk-forecast': UNTIL_RECOVERY,
+  'disk-hung': UNTIL_RECOVERY,
+  'disk-slow': UNTIL_RECOVERY,
   'diskless-cache': UNTIL_RECOVERY,
   'expired-records': 60 * MINUTE_MS,
   'file-deletion': 15 * MINUTE_MS,
@@ -43,11 +45,13 @@ const SHOWN_MS = {
   'object-store': 5 * MINUTE_MS,
   'object-store-lease': UNTIL_RECOVERY,
   'outdated-client': 15 * MINUTE_MS,
+  'peer-disk': MINUTE_MS,
   'process-stall': UNTIL_RECOVERY,
   replication: MINUTE_MS,
   'share-groups': 15 * MINUTE_MS,
   strays: UNTIL_RECOVERY,
   'uncleanable-log': UNTIL_RECOVERY,
+  'unreadable-log': 5 * MINUTE_MS,
 } as const
 
 export type TaskName = keyof typeof SHOWN_MS

@@ -57,7 +57,7 @@ const NOT_ADMINISTRATIVE = [
     'ShareFetch',
     'ShareAcknowledge',
   ],
-  ...['SaslHandshake', 'SaslAuthenticate', 'PushTelemetry', 'PrepareLeaderTransfer'],
+  ...['SaslHandshake', 'SaslAuthenticate', 'PushTelemetry', 'PrepareLeaderTransfer', 'ProbeDisks', 'ProbeReplica'],
 ]
 /** The tests below send these. */
 const TESTED_APART = ['Envelope', 'StreamsGroupHeartbeat']

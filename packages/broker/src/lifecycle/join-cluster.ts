@@ -13,9 +13,9 @@ import { publishedAuditSettings } from '../cluster/controller/audit-topic.ts'
 import { INTACT_LOGS_MAX, missingDirectories, outdatedDirectories } from '../cluster/controller/broker-plans.ts'
 import { returnedLogs } from '../cluster/controller/displaced-logs.ts'
 import { DataGenerations } from '../cluster/membership/data-generations.ts'
-import { DiskWatch } from '../cluster/membership/disk-watch.ts'
 import { OfflineReplicas } from '../cluster/membership/offline-replicas.ts'
 import { Registration } from '../cluster/membership/registration.ts'
+import { DiskWatch } from '../partition/health/disk-watch.ts'
 import { hostedTieredTopic } from '../partition/remote/hosted-tiered-topic.ts'
 import { type LogDirectory, stoppedEpochOf } from '../partition/storage/log-directories.ts'
 import { directoryName } from '../partition/storage/partition-directories.ts'
@@ -226,23 +226,24 @@ export async function beginGeneration(parts: Assembly): Promise<void> {
   await lifetime.step(lifetime.parts.use(generations).begin())
 }
 
-/** Lets other brokers take over while this one cannot write, and list its offline replicas. A standalone broker needs neither. */
+/** Lets other brokers take over while a disk of this one is impaired, and list its offline replicas. A standalone broker needs neither. */
 export function watchDisks(parts: Assembly, registration: Registration): void {
-  const { ports, lifetime, storage, partitions, brokerId, image, session } = parts
+  const { ports, lifetime, storage, partitions, brokerId, image, config, session, lines, controller } = parts
   if (storage.isAlone) return
-  const offline = () => partitions.offline()
-  const offlineReplicas = new OfflineReplicas({ ...ports, brokerId, store: storage.store, image, session, offline })
+  const impaired = () => watch.impaired()
+  const offlineReplicas = new OfflineReplicas({ ...ports, brokerId, store: storage.store, image, session, impaired })
   const lacksStore = storeCheck(parts)
-  const watch = new DiskWatch({
+  const watch: DiskWatch = new DiskWatch({
     ...ports,
-    directories: storage.directories.map((directory) => ({
-      path: directory.path,
-      reserve: partitions.reserves.of(directory),
-      syncs: storage.syncs.progressOf(directory.path),
-    })),
+    brokerId,
+    partitions,
+    image,
+    config,
+    lines,
     metadataWrites: storage.copy?.progress ?? null,
-    onState: (state) => {
+    onState: ({ state, canControl }) => {
       registration.setDiskState(state === 'writable' && lacksStore() ? 'impaired' : state)
+      controller.setSuspended(!canControl)
       void offlineReplicas.publish()
     },
   })

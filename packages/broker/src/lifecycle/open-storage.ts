@@ -53,7 +53,7 @@ export async function openStorage(
   { ports, lifetime, newNodeIds = [], isRestart = false }: OpenOptions,
 ): Promise<BrokerStorage> {
   const { disk, random } = ports
-  const syncs = new SyncQueue(disk, { directories: config.logDirs })
+  const syncs = new SyncQueue(disk, { directories: config.logDirs, clock: ports.clock })
   const directories = config.logDirs.map((path) => lifetime.parts.use(LogDirectory.open(disk, path, { random, syncs })))
   const [paths, external] = [directories.map(({ path }) => path), externalStoreOf(config)]
   const storePath = external === null ? await findMetadataDirectory(paths, ports) : paths[0]!

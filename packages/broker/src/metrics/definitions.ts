@@ -132,6 +132,10 @@ const STORAGE = {
     '1 while the log directory rejects producers because its disk is almost full.',
     DIRECTORY,
   ),
+  ottla_disk_sync_seconds: gauge(
+    'Recent mean time of an fsync in the log directory, or for how long none has completed. Absent on a standalone broker.',
+    { ...DIRECTORY, state: 'healthy, slow, full, hung or failed' },
+  ),
   ottla_log_directory_cordoned: gauge(
     '1 if the log directory accepts no new partitions (LogDirectoryCordoned).',
     DIRECTORY,

@@ -290,7 +290,10 @@ function controllerMetrics({ isActive, undrainedTransfers, changes }: MetricSour
   ].join('')
 }
 
-function diskMetrics({ directories, reserves, strays }: Partitions, isCordoned: MetricSources['isCordoned']): string {
+function diskMetrics(
+  { directories, reserves, monitors, strays }: Partitions,
+  isCordoned: MetricSources['isCordoned'],
+): string {
   const spaces = directories.map((directory) => ({ labels: { path: directory.path }, ...directory.space() }))
   const known = spaces.filter(({ totalBytes }) => totalBytes >= 0)
   return [
@@ -309,6 +312,10 @@ function diskMetrics({ directories, reserves, strays }: Partitions, isCordoned: 
     metric(
       'ottla_disk_below_reserve',
       directories.map((directory) => [{ path: directory.path }, Number(reserves.of(directory).isLow)]),
+    ),
+    metric(
+      'ottla_disk_sync_seconds',
+      Array.from(monitors, ([{ path }, { state, syncMs }]) => [{ path, state }, syncMs / 1000]),
     ),
     metric(
       'ottla_stray_directories',

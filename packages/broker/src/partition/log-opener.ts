@@ -511,11 +511,15 @@ export class LogOpener implements AsyncDisposable {
       throw new DiskError(`The partition's files are missing: "${log.path}" has no segment`, 'ENOENT')
     }
     const atShutdown = this.#host.partitionDirectories.outdatedSummary({ topicName: topic.name, index: image.index })
-    const lost = lostStartOf(segments, atShutdown) ?? lostSegmentIn(names, log)
+    const damage = this.#host.heldAt(topic.id, image.index)?.partition.reads.damage
+    // Recovery moves aside the segments after the lost offset, which must include the damaged one.
+    const discarded = damage?.stage === 'discarded' ? damage.segmentOffset - 1 : null
+    const lost = lostStartOf(segments, atShutdown) ?? lostSegmentIn(names, log) ?? discarded
     if (lost === null) return null
     const outcome = gapOutcome(this.#local(replica))
     if (outcome !== 'wait') return outcome === 'truncate' ? lost : null
     this.#withLostRecords.set(keyOfReplica(replica), { areSomeLeft: true })
+    if (lost === discarded) throw new DiskError(`The records at offset ${damage!.offset} cannot be read`, 'EIO')
     throw new DiskError(`Records are missing: the segment with base offset ${lost} does not exist`, 'ENOENT')
   }
 

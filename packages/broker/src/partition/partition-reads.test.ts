@@ -23,6 +23,7 @@ async function readable(overrides: Partial<PartitionStorage> = {}) {
   const partition = {
     topicName: 't',
     index: 0,
+    image: { replicas: [1] },
     log,
     ...offsets,
     waiters,

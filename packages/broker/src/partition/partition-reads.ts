@@ -3,14 +3,23 @@
  * the partition's storage. Leaders and followers serve reads in the same way.
  */
 import { deferred } from '@ottla/base'
-import type { Logger } from '@ottla/base/logging'
+import { type LogFields, type Logger, taskFields } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import { batchesIn, endOffsetOf } from '@ottla/protocol/records'
-import type { AbortedTransaction, FetchLease, Log, RangeLease, ReadLease } from '@ottla/storage'
+import {
+  type AbortedTransaction,
+  CorruptLogError,
+  type FetchLease,
+  type Log,
+  type RangeLease,
+  type ReadFault,
+  type ReadLease,
+  type ReadObserver,
+} from '@ottla/storage'
 import type { FetchWaiters } from './leader/fetch-waiters.ts'
 import type { ReadRequest } from './leader/partition-requests.ts'
 import type { PartitionStorage } from './partition-storage.ts'
-import { remedyFor } from './storage/storage-failures.ts'
+import { isStorageFailure, remedyFor } from './storage/storage-failures.ts'
 
 /**
  * The kind of reader. `committed consumer` is a consumer with `isolation.level=read_committed`, which reads only up to the last stable
@@ -22,6 +31,7 @@ interface ReadablePartition {
   readonly topicName: string
   readonly index: number
   readonly log: Log
+  readonly image: { readonly replicas: readonly number[] }
   readonly logStartOffset: number
   readonly highWatermark: number
   readonly lastStableOffset: number
@@ -29,20 +39,46 @@ interface ReadablePartition {
   readonly storage: Pick<PartitionStorage, 'read' | 'isInLog' | 'abortedTransactions'>
 }
 
+/**
+ * A batch that this replica cannot read. health/damaged-replicas.ts advances the stage:
+ * - `found`: the other replicas have not been asked yet.
+ * - `shared`: no other in-sync replica has shown that it can read the batch, so this one serves what it can.
+ * - `local`: another in-sync replica can read it, so this one does not lead.
+ * - `replaceable`: the leader has read everything from the damaged segment on, so this one leaves the ISR.
+ * - `discarded`: the log was taken offline, to be fetched again from the damaged segment on.
+ */
+export interface Damage extends ReadFault {
+  stage: 'found' | 'shared' | 'local' | 'replaceable' | 'discarded'
+  /** Whether the replica still leads, long after it has asked to be replaced. It then serves what it can, as with shared damage. */
+  lacksSuccessor?: boolean
+}
+
 type LogRead = ReadRequest & { readonly maxOffset: number; needsAborted?: boolean }
 
 /** The minimum interval between log lines about failed reads. Otherwise a client that retries its fetch would flood the broker's log. */
 const FAILURE_INTERVAL_MS = 60_000
 
+/** Several consumer groups ask for the same range within this time, without any fault. */
+const REPEATED_AFTER_MS = 1000
+/** How many steps of `check`, of about 1 MiB each, follow a repeated request for a range. */
+const REPEATED_STEPS_MAX = 8
+/** How many batches with shared damage are remembered. The other replicas are asked again about a forgotten one. */
+const SHARED_MAX = 64
+
 /** How long `batchAt` waits for a download. The download continues, so a later call finds its result. */
 const DOWNLOAD_WAIT_MS_MAX = 10_000
 
-export class PartitionReads {
+export class PartitionReads implements ReadObserver {
   readonly #partition: ReadablePartition
   readonly #clock: Clock
   readonly #logger: Logger
   /** When a failed read was last logged; null if no read has failed. */
   #failureLoggedMs: number | null = null
+  #damage: Damage | null = null
+  /** The offsets of earlier shared damage. */
+  #sharedOffsets: readonly number[] = []
+  /** The offsets of the first and the last of the latest ascending ranges, and from when a return to the first is suspicious. */
+  #lent: { readonly first: number; last: number; dueMs: number } | null = null
 
   constructor(partition: ReadablePartition, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
     this.#partition = partition
@@ -75,12 +111,12 @@ export class PartitionReads {
   lend(request: ReadRequest, reader: Reader): RangeLease | null {
     const { log, highWatermark, storage } = this.#partition
     const { offset, maxBytes, minOneBatch } = request
-    if (!log.mayLend(offset, highWatermark)) return null
+    if (!log.mayLend(offset, highWatermark) || this.awaitsFailover) return null
     const isReplica = reader === 'follower'
     if (!isReplica && !storage.isInLog(offset)) return null
     const maxOffset = Math.min(request.maxOffset ?? Infinity, highWatermark, this.readableEnd(reader))
     const nowMs = this.#clock.monotonicMs()
-    return log.lend({
+    const lease = log.lend({
       offset,
       maxOffset,
       maxBytes,
@@ -89,6 +125,26 @@ export class PartitionReads {
       nowMs,
       failed: (error) => this.failed(error),
     })
+    if (lease !== null) this.#checkIfRepeated(offset, nowMs)
+    return lease
+  }
+
+  /** A range is sent unread, so only its reader sees a wrong CRC. That reader then starts again from the same offset. */
+  #checkIfRepeated(offset: number, nowMs: number): void {
+    const lent = this.#lent
+    if (lent === null || (offset <= lent.last && offset !== lent.first)) {
+      this.#lent = { first: offset, last: offset, dueMs: nowMs + REPEATED_AFTER_MS }
+      return
+    }
+    lent.last = offset
+    if (offset !== lent.first || nowMs < lent.dueMs || !this.isCheckedAt(offset)) return
+    lent.dueMs = nowMs + FAILURE_INTERVAL_MS
+    void this.#checkAhead(offset)
+  }
+
+  async #checkAhead(from: number): Promise<void> {
+    let offset: number | null = from
+    for (let step = 0; step < REPEATED_STEPS_MAX && offset !== null; step++) offset = await this.check(offset)
   }
 
   /**
@@ -140,17 +196,75 @@ export class PartitionReads {
     return lease.aborted ?? this.#partition.storage.abortedTransactions(lease, from)
   }
 
+  /** The first fault of a read from the log's files, until that read succeeds. */
+  get damage(): Damage | null {
+    return this.#damage
+  }
+
+  /** A corrupt batch is withheld only while another replica may have an intact copy. */
+  isCheckedAt(offset: number): boolean {
+    const isShared =
+      this.#damage?.offset === offset ? this.#damage.stage === 'shared' : this.#sharedOffsets.includes(offset)
+    return !isShared && this.#damage?.lacksSuccessor !== true && this.#partition.image.replicas.length > 1
+  }
+
+  /** Whether another replica is expected to serve the records that this one cannot read. */
+  get awaitsFailover(): boolean {
+    return this.#damage !== null && this.isCheckedAt(this.#damage.offset)
+  }
+
+  faulted(fault: ReadFault): void {
+    // Shared damage is permanent, and must not hide another fault.
+    if (this.#damage?.stage === 'shared' && this.isCheckedAt(fault.offset)) {
+      this.#sharedOffsets = [...this.#sharedOffsets, this.#damage.offset].slice(-SHARED_MAX)
+      this.#damage = null
+    }
+    this.#damage ??= { ...fault, stage: 'found' }
+    this.failed(fault.error)
+  }
+
+  /** Like `Log.checkBatches`, but resolves to null if the batches cannot be read. */
+  async check(offset: number): Promise<number | null> {
+    const { log } = this.#partition
+    if (!log.isUsable) return null
+    try {
+      return await log.checkBatches(offset)
+    } catch (error) {
+      if (error instanceof CorruptLogError || isStorageFailure(error) || !log.isUsable) return null
+      throw error
+    }
+  }
+
+  /** Called when the damaged batch can be read again, or is no longer in the log. */
+  recovered(): void {
+    this.#damage = null
+    this.#sharedOffsets = []
+    this.#failureLoggedMs = null
+    this.#logger.info('A replica no longer has records that it cannot read', {
+      event: 'partition.readable',
+      ...this.#task,
+    })
+  }
+
+  get #task(): LogFields {
+    return taskFields('unreadable-log', `${this.#partition.topicName}-${this.#partition.index}`)
+  }
+
   /** Called when a read has found corruption, or the disk has failed. */
   failed(error: Error): void {
     const nowMs = this.#clock.monotonicMs()
     if (this.#failureLoggedMs !== null && nowMs - this.#failureLoggedMs < FAILURE_INTERVAL_MS) return
     this.#failureLoggedMs = nowMs
     const { topicName: topic, index: partition } = this.#partition
-    this.#logger.error(`Cannot read records from a partition, so its consumers are blocked. ${remedyFor(error)}`, {
-      event: 'partition.read-failed',
-      topic,
-      partition,
-      error,
-    })
+    this.#logger.error(
+      `Cannot read records from a partition, so its consumers are blocked unless another replica takes over. ${remedyFor(error)}`,
+      {
+        event: 'partition.read-failed',
+        ...(this.#damage !== null && this.#task),
+        topic,
+        partition,
+        error,
+      },
+    )
   }
 }

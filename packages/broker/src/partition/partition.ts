@@ -144,6 +144,7 @@ export class Partition implements FollowedPartition {
       synced: () => partition.#leader?.synced(),
       failed: (error) => partition.#logFailed(error),
       lowerCheckpoints: (offset) => partition.#ports.lowerCheckpoints(partition, offset),
+      reads: partition.reads,
     })
     return partition
   }
@@ -452,6 +453,7 @@ export class Partition implements FollowedPartition {
   /** The error that currently prevents appends, or null. */
   get appendError(): 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR' | null {
     if (!this.isLeader || this.recovery.blocksRequest()) return 'NOT_LEADER_OR_FOLLOWER'
+    if (this.#leader?.isHandingOver) return 'NOT_LEADER_OR_FOLLOWER'
     if (this.#isOffline || this.storage.appendProblem !== null) return 'KAFKA_STORAGE_ERROR'
     // This broker was elected while truncating its log, so the current records may still be removed.
     return this.log.isUsable ? null : 'NOT_LEADER_OR_FOLLOWER'

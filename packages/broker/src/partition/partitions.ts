@@ -11,6 +11,8 @@ import type { WithProbes } from '@ottla/base/probes'
 import type { BrokerConfig } from '@ottla/config'
 import { emptyImage, type MetadataImage, type PartitionImage, type TopicImage } from '@ottla/metadata'
 import { DelayedRemovals, type LogDirectoryCheckpoints, type RememberedLog, stampOf } from '@ottla/storage'
+import type { DirectoryMonitor } from './health/directory-state.ts'
+import { SyncMeter } from './health/sync-meter.ts'
 import { type Held, lowerCheckpoints, noteOffsets, topicAndIndexOf } from './held-partitions.ts'
 import { AppendEvents } from './leader/leader-appends.ts'
 import { RejectedBatches } from './leader/rejected-batches.ts'
@@ -87,6 +89,9 @@ export class Partitions implements AsyncDisposable {
   readonly #opener: LogOpener
   /** Writes the checkpoints of the log directories. */
   readonly health: DirectoryHealth
+  readonly syncMeters: ReadonlyMap<LogDirectory, SyncMeter>
+  /** The state of each log directory. `DiskWatch` adds them, so a standalone broker has none. */
+  readonly monitors = new Map<LogDirectory, DirectoryMonitor>()
   readonly lostFiles: LostFiles
   readonly reserves: DiskReserves
   readonly moves: ReplicaMoves
@@ -138,6 +143,7 @@ export class Partitions implements AsyncDisposable {
     this.appendEvents = new AppendEvents(options)
     this.retention = new LogRetention({ ...options, held })
     this.health = new DirectoryHealth({ ...options, held })
+    this.syncMeters = new Map(options.directories.map((one) => [one, new SyncMeter(one.path, options)]))
     this.lostFiles = new LostFiles({ ...options, held, onEmptied: (directory) => void this.health.probe(directory) })
     this.#opener = new LogOpener(options, {
       partitionDirectories: this.#directories,

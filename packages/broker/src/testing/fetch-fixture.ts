@@ -164,6 +164,7 @@ export class FetchFixture {
         logStartMoved: () => {},
         epochNeeded: () => {},
         outOfSpace: () => {},
+        demotions: () => null,
         brokers: { eligibleEpoch: (id) => (fixture.#image.brokers.get(id)?.fenced === false ? id : null) },
         propose: ({ proposal, withdraw }) => {
           fixture.proposed.push(proposal.isr.map(({ id }) => id))

@@ -88,6 +88,10 @@ export function minimalRequest(key: number, version: number, { topics = false } 
     case 10_040:
     case 10_050:
       return {}
+    case 10_060:
+      return { brokerId: 2, hungDirectory: null }
+    case 10_061:
+      return { topicId: 'AAAAAAAAAAAAAAAAAAAAAQ', index: 0, offset: 0 }
     case 10_051:
       return { strays: [] }
     case 10_011:

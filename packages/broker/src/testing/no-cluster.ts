@@ -35,6 +35,7 @@ export function aloneInCluster({ time, logger }: LogFixture): PartitionPorts {
     timers: time,
     session: LIVE_SESSION,
     imageFreshness: CURRENT_IMAGE,
+    demotions: () => null,
     brokers: { eligibleEpoch: () => null },
     propose: unexpected,
     lagMaxMs: () => 30_000,

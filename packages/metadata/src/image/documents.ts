@@ -376,13 +376,32 @@ export function decodeUnresponsiveReport(key: string, text: string): number {
   return numberOf(decode(key, text)['sign'])
 }
 
-export function encodeOfflineReplicas({ epoch, replicas }: Omit<OfflineReplicasImage, 'revision'>): string {
-  return encode({ epoch, replicas: Object.fromEntries(Array.from(replicas, ([id, indexes]) => [id, [...indexes]])) })
+export function encodeOfflineReplicas({
+  epoch,
+  replicas,
+  damaged,
+  failing,
+  slow,
+}: Omit<OfflineReplicasImage, 'revision'>): string {
+  const listed = (logs: typeof replicas) => Object.fromEntries(Array.from(logs, ([id, indexes]) => [id, [...indexes]]))
+  return encode({
+    epoch,
+    replicas: listed(replicas),
+    ...(damaged && { damaged: listed(damaged) }),
+    ...(failing && { failing: listed(failing) }),
+    ...(slow && { slow: listed(slow.replicas), slowSince: slow.since }),
+  })
 }
 
 export function decodeOfflineReplicas(key: string, text: string): Omit<OfflineReplicasImage, 'revision'> {
-  const { epoch, replicas } = decode(key, text)
-  return { epoch: numberOf(epoch), replicas: indexesByTopic(replicas) }
+  const { epoch, replicas, damaged, failing, slow, slowSince } = decode(key, text)
+  return {
+    epoch: numberOf(epoch),
+    replicas: indexesByTopic(replicas),
+    ...(damaged !== undefined && { damaged: indexesByTopic(damaged) }),
+    ...(failing !== undefined && { failing: indexesByTopic(failing) }),
+    ...(slow !== undefined && { slow: { since: numberOf(slowSince), replicas: indexesByTopic(slow) } }),
+  }
 }
 
 export function encodeName(id: Uuid): string {

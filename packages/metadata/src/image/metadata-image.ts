@@ -118,12 +118,18 @@ export interface SessionImage {
   readonly revision: number
 }
 
-/** The replicas of a running broker whose logs have failed. */
+/** The replicas of a running broker whose logs have failed, or whose disks are impaired. Versions up to 0.7.0 read only `replicas`. */
 export interface OfflineReplicasImage {
   /** The epoch of the broker that wrote the document. It does not apply to a later registration. */
   readonly epoch: number
-  /** The partition indexes, by topic id. */
+  /** The partition indexes of the failed logs, by topic id. */
   readonly replicas: ReadonlyMap<Uuid, ReadonlySet<number>>
+  /** The logs with a batch that only other replicas can read. Absent if there are none. */
+  readonly damaged?: ReadonlyMap<Uuid, ReadonlySet<number>>
+  /** The logs that are open, but are to be fetched again, or are in a directory that has failed or hangs. Absent if there are none. */
+  readonly failing?: ReadonlyMap<Uuid, ReadonlySet<number>>
+  /** The logs that ask to be demoted because their disk is slow, and the revision since which there are any. */
+  readonly slow?: { readonly since: number; readonly replicas: ReadonlyMap<Uuid, ReadonlySet<number>> }
   readonly revision: number
 }
 

@@ -121,7 +121,7 @@ export class JournalFiles {
       this.all.push(file)
       try {
         // Bypass the fsync queue, because producers may be waiting for this fsync.
-        await disk.syncNames(directory)
+        await this.#options.syncs.track(directory, disk.syncNames(directory))
         await reserve?.(true)
         return file
       } catch (error) {

@@ -550,7 +550,7 @@ class Recovery {
           logEndOffset,
         },
       )
-    } else if (this.#recoveryPoint > logStartOffset) {
+    } else if (this.#recoveryPoint > logStartOffset && segmentOffsetsIn(this.#options.names).length === 0) {
       const lost = { from: logStartOffset, to: this.#recoveryPoint }
       logger.error(
         'All files of a log are missing; recreating it as an empty log. Its records are lost unless another replica has them. Investigate what removed the files',

@@ -9,6 +9,7 @@ import {
   batchLeaderEpoch,
   batchMagic,
   batchSize,
+  checkCrc,
   MAGIC_V2,
 } from '@ottla/protocol/records'
 import { CorruptLogError } from '../log-errors.ts'
@@ -31,10 +32,15 @@ export interface ReadableSegment {
   readEnds: ReadEnds | null
 }
 
+interface SegmentRequest extends ReadRequest {
+  /** If set, a batch is corrupt if it reaches this offset, or if its CRC is wrong. */
+  readonly checkedEndOffset?: number
+}
+
 /** Reads complete batches from the pinned segment. Returns null if all its batches end before the offset. */
 export async function readSegment(
   segment: ReadableSegment,
-  request: ReadRequest,
+  request: SegmentRequest,
   shared: BlockPool,
 ): Promise<ReadLease | null> {
   segment.readEnds ??= new ReadEnds()
@@ -102,7 +108,7 @@ interface ReadLocation {
 
 function selectOrRelease(
   buffer: Buffer,
-  request: ReadRequest,
+  request: SegmentRequest,
   { giveBack, ...location }: ReadLocation & { readonly giveBack: () => void },
 ): Selection {
   try {
@@ -113,7 +119,7 @@ function selectOrRelease(
   }
 }
 
-function selectBatches(buffer: Buffer, request: ReadRequest, location: ReadLocation): Selection {
+function selectBatches(buffer: Buffer, request: SegmentRequest, location: ReadLocation): Selection {
   let from = 0
   while (from + BATCH_OVERHEAD <= buffer.length) {
     const bytes = checkedSize(buffer, from, location)
@@ -122,9 +128,15 @@ function selectBatches(buffer: Buffer, request: ReadRequest, location: ReadLocat
   }
   if (from + BATCH_OVERHEAD > buffer.length) return { kind: 'more', at: from, bytes: BATCH_OVERHEAD }
   const firstBytes = batchSize(buffer, from)
+  const { checkedEndOffset = Infinity } = request
+  const checksCrc = checkedEndOffset < Infinity
+  if (batchLastOffset(buffer, from) >= checkedEndOffset)
+    throw corrupt({ ...location, position: location.position + from }, 'its offset is beyond the end of the log')
   if (batchBaseOffset(buffer, from) >= request.maxOffset) return { kind: 'nothing' }
   if (firstBytes > request.maxBytes && !request.minOneBatch) return { kind: 'nothing' }
   if (from + firstBytes > buffer.length) return { kind: 'more', at: from, bytes: firstBytes }
+  if (checksCrc && !checkCrc(buffer, from))
+    throw corrupt({ ...location, position: location.position + from }, 'its CRC is wrong')
   const limit = Math.min(buffer.length, from + request.maxBytes)
   let last = from
   let to = from + firstBytes
@@ -133,6 +145,7 @@ function selectBatches(buffer: Buffer, request: ReadRequest, location: ReadLocat
     if (headerProblem(buffer, to, location.segment) !== null) break
     const next = to + batchSize(buffer, to)
     if (next > limit || batchBaseOffset(buffer, to) >= request.maxOffset) break
+    if (checksCrc && !checkCrc(buffer, to)) break
     last = to
     to = next
   }
@@ -151,7 +164,7 @@ function checkedSize(buffer: Buffer, at: number, { segment, position }: ReadLoca
   return batchSize(buffer, at)
 }
 
-/** Returns the reason why the batch header is invalid, or null. The body is not checked, because the client verifies the checksum. */
+/** Returns the reason why the batch header is invalid, or null. */
 export function headerProblem(
   buffer: Buffer,
   at: number,

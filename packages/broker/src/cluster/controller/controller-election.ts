@@ -9,7 +9,7 @@
  * A broker whose process has been asked to stop leaves the election to other hosts, because the controller's host usually stops as a whole.
  */
 import type { Logger } from '@ottla/base/logging'
-import { retry, type Timers } from '@ottla/base/time'
+import { pause, retry, type Timers } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import {
   CONTROLLER_KEY,
@@ -45,12 +45,15 @@ export interface ControllerElectionOptions {
 const UNKNOWN_PAUSE_MS = 200
 /** How long a deposed controller waits for a successor before it runs again. */
 const GIVE_WAY_MS_MAX = 2000
+/** How often a broker whose disks hang checks whether it may run again. */
+const SUSPENDED_PAUSE_MS = 500
 
 export class ControllerElection {
   readonly #options: ControllerElectionOptions
   /** The lease of the latest election round. */
   #lease: Lease | null = null
   #isShuttingDown = (): boolean => false
+  #isSuspended = false
 
   constructor(options: ControllerElectionOptions) {
     this.#options = options
@@ -83,9 +86,16 @@ export class ControllerElection {
     void this.#lease?.release()
   }
 
+  /** A broker whose disks hang cannot store metadata, so it resigns, and leaves the elections to the others. */
+  setSuspended(isSuspended: boolean): void {
+    this.#isSuspended = isSuspended
+    if (isSuspended) this.resign()
+  }
+
   /** Serves one term as controller, or waits until the current controller's term ends. */
   async #runElectionRound(): Promise<void> {
     const { store, brokerId, config, timers, stopping } = this.#options
+    if (this.#isSuspended) return void (await pause(SUSPENDED_PAUSE_MS, { timers, signal: stopping }))
     const mayRun = (image: MetadataImage): boolean => !this.#isIneligible(image) && !this.#leavesItToOthers(image)
     if (!mayRun(this.#options.watcher.image)) {
       await this.#until(mayRun)

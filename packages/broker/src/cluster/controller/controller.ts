@@ -149,6 +149,11 @@ export class Controller implements ControllerClient, AsyncDisposable {
     if (this.#options.watcher.image.controllerId === this.#options.brokerId) this.#election.resign()
   }
 
+  /** See `ControllerElection.setSuspended`. */
+  setSuspended(isSuspended: boolean): void {
+    this.#election.setSuspended(isSuspended)
+  }
+
   /** The metrics counters for the partition changes made by this controller. */
   get changes(): PartitionChangeCounters {
     return this.#writer.changes

@@ -27,6 +27,7 @@ import {
 import { ProtocolError } from '@ottla/protocol'
 import { independentCount } from './broker-hosts.ts'
 import { isCordoned } from './cordoned-brokers.ts'
+import { hasImpairedDisks } from './demotions.ts'
 import { returnCheck } from './displaced-logs.ts'
 import { wantedReplicas } from './internal-topics.ts'
 import { assignmentOf, changePartition, possibleLeaders } from './partition-change.ts'
@@ -77,6 +78,9 @@ export function* planLiveness(image: MetadataImage, options: LivenessOptions): G
 export function needsReconciling(before: MetadataImage, image: MetadataImage): boolean {
   const { brokers, sessions, features, configs, topicsById } = before
   if (image.brokers !== brokers || image.sessions !== sessions || image.features !== features) return true
+  // A demotion also depends on the settings of its topic.
+  if (hasImpairedDisks(image) && (image.offlineReplicas !== before.offlineReplicas || image.topicsById !== topicsById))
+    return true
   // The settings of groups and other resources are irrelevant here.
   const ofBrokers = configKey('broker', '')
   if (LayeredMap.changedKeys(configs, image.configs).some((key) => key.startsWith(ofBrokers))) return true
@@ -230,7 +234,7 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
   )
 }
 
-/** Removes ineligible brokers from ISRs and leaderships, replaces leaders that cannot write, and elects leaders for leaderless partitions. */
+/** Removes ineligible brokers from ISRs and leaderships, replaces leaders with impaired disks, and elects leaders for leaderless partitions. */
 function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
   const rulesOf = electionRules(image, options.config)
   const eligible = new Set(image.brokers.keys().filter((id) => isEligible(image, id)))
@@ -242,7 +246,8 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
   return (partition, topic) => {
     if (isLedByIsrAlone(partition) && partition.isr.every((id) => eligible.has(id))) {
       const cannotWrite = image.sessions.get(partition.leader)?.cannotWrite === true
-      return cannotWrite ? changePartition(partition, {}, rulesOf(topic)) : partition
+      const isImpaired = cannotWrite || image.offlineReplicas.has(partition.leader)
+      return isImpaired ? changePartition(partition, {}, rulesOf(topic)) : partition
     }
     const isr = partition.isr.filter((id) => eligible.has(id))
     const lost = withLosses.filter(({ intactLogs }) => intactLogs?.get(topic.id)?.has(partition.index) !== true)

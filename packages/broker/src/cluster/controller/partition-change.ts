@@ -12,6 +12,7 @@
  *   have stayed in the ELR. It leads only after the logs have been compared (`replica-logs.ts`), or if there is no log to compare it with.
  * - A replica that is known to have lost records is no candidate. If it was the last one, the next election is unclean.
  * - A broker that cannot write leads only if no live ISR member can. This changes the order of preference, never the candidates.
+ * - So does a demotion (`demotions.ts`).
  * - So does a stopping host: its other brokers are the last choice for a new leader.
  * - The change that adds the last target replica of a reassignment to the ISR also completes the reassignment.
  * - When a broker stops being a replica, the leader epoch is bumped, so that its stale requests are rejected.
@@ -26,6 +27,8 @@ export interface ElectionRules {
   readonly hasSession: (brokerId: number) => boolean
   /** See `SessionImage.cannotWrite`. */
   readonly cannotWrite: (brokerId: number) => boolean
+  /** See `Demotions.isPassedOver`. Absent if no disk is impaired. */
+  readonly isPassedOver?: (brokerId: number, state: PartitionImage) => boolean
   /** Whether any broker of this broker's host is shutting down. */
   readonly isOnStoppingHost: (brokerId: number) => boolean
   /** The topic's `min.insync.replicas`. */
@@ -85,12 +88,16 @@ export function createdPartition(index: number, replicas: readonly number[], rul
 /** Returns the partition after the change, or the same object if nothing changes. */
 export function changePartition(before: PartitionImage, change: PartitionChange, rules: ElectionRules): PartitionImage {
   const { assignment, sets } = nextMembers(before, change, rules)
-  const reassigned = { ...before, replicas: assignment.replicas }
+  const reassigned = {
+    ...before,
+    replicas: assignment.replicas,
+    addingReplicas: assignment.adding,
+    removingReplicas: assignment.removing,
+  }
   const { leader, ...elected } = electLeader(reassigned, sets, { change, rules })
   const { isr } = elected
   // If records can be committed, the high watermark advances without the replicas outside the ISR.
-  const mayCommit =
-    leader !== NO_LEADER && hasEnoughInSync(isr, { ...reassigned, addingReplicas: assignment.adding }, rules)
+  const mayCommit = leader !== NO_LEADER && hasEnoughInSync(isr, reassigned, rules)
   const { elr, lastKnownElr } = mayCommit ? { elr: [], lastKnownElr: [] } : elected
   const isReplicaRemoved = before.replicas.some((id) => !assignment.replicas.includes(id))
   const isRenewed = (change.leader === 'renewed' || isReplicaRemoved) && leader !== NO_LEADER
@@ -230,7 +237,9 @@ function electLeader(
   const { isr, elr } = sets
   const live = before.replicas.filter(rules.isEligible)
   const liveIsr = live.filter((id) => isr.includes(id))
-  const inSync = writableOrAll(liveIsr, rules)
+  const writable = writableOrAll(liveIsr, rules)
+  const undemoted = writable.filter((id) => rules.isPassedOver?.(id, { ...before, isr: liveIsr }) !== true)
+  const inSync = undemoted.length > 0 ? undemoted : writable
   const preferred = before.replicas[0]!
   if (change.leader === 'preferred' && inSync.includes(preferred)) return { ...sets, leader: preferred }
   if (inSync.includes(before.leader)) return { ...sets, leader: before.leader }

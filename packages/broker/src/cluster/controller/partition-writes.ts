@@ -18,6 +18,7 @@ import {
   type Uuid,
 } from '@ottla/metadata'
 import { brokersOnStoppingHosts } from './broker-hosts.ts'
+import { Demotions } from './demotions.ts'
 import type { ElectionRules } from './partition-change.ts'
 
 /** At level 1 or higher, partitions have eligible leader replicas (KIP-966). */
@@ -135,17 +136,22 @@ export function electionRules(
 ): (topic: Pick<TopicImage, 'id' | 'configs' | 'defaults'>) => TopicRules {
   const usesElr = (image.features.levels.get(ELR_FEATURE) ?? 0) >= 1
   const onStoppingHosts = brokersOnStoppingHosts(image)
+  const demotions = Demotions.of(image)
   const known = new Map<Uuid, TopicRules>()
   return (topic) => {
     let rules = known.get(topic.id)
     if (rules === undefined) {
       const settings = new TopicConfig(config, topic.configs, topic.defaults)
+      const minInSyncReplicas = settings.number('min.insync.replicas')
       rules = {
         isEligible: eligible,
         hasSession: (id) => image.sessions.has(id),
         cannotWrite: (id) => image.sessions.get(id)?.cannotWrite === true,
         isOnStoppingHost: (id) => onStoppingHosts.has(id),
-        minInSyncReplicas: settings.number('min.insync.replicas'),
+        ...(demotions && {
+          isPassedOver: (id, state) => demotions.isPassedOver(id, { topicId: topic.id, state, minInSyncReplicas }),
+        }),
+        minInSyncReplicas,
         allowsUnclean: settings.boolean('unclean.leader.election.enable'),
         cachesWrites: settings.boolean('write.caching'),
         usesElr,

@@ -5,6 +5,7 @@
  */
 import { aborted } from '@ottla/base'
 import { type MetadataImage, type MetadataWatcher, STORE_RETRY_BACKOFF_MS } from '@ottla/metadata'
+import { hasImpairedDisks } from './demotions.ts'
 import { ElectionScheduler, type ElectionSchedulerOptions } from './election-scheduler.ts'
 import { dueElections } from './leader-election-plans.ts'
 import type { LeaderTransfers } from './leader-transfers.ts'
@@ -87,8 +88,9 @@ export class Reconciler {
         this.#reconciled = image
         return true
       }
-      // A controlled shutdown is the only planned change here. After the wait for the stopping broker, the plan is computed again.
-      const isPlanned: boolean = !isPrepared && image.sessions.values().some(({ stopping }) => stopping)
+      // Controlled shutdowns and demotions are the planned changes here. After the wait for their leaders, the plan is computed again.
+      const isPlanned: boolean =
+        !isPrepared && (image.sessions.values().some(({ stopping }) => stopping) || hasImpairedDisks(image))
       const preparing: Promise<unknown> | null = isPlanned ? transfers.prepare(image, sets) : null
       isPrepared = preparing !== null
       if (isPrepared) {

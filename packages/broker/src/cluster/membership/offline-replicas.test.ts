@@ -18,7 +18,8 @@ function fixture(count: number, { epochLag = 0, isLive = true } = {}) {
     },
     image: () => image,
     session: { epoch: image.brokers.get(1)!.epoch - epochLag, lease: { isLive: () => isLive } as Lease },
-    offline: () => Array.from({ length: count }, (_, i) => [String(i).padStart(22, 'A'), 2 ** 31 - 1] as const),
+    impaired: () =>
+      Array.from({ length: count }, (_, i) => [String(i).padStart(22, 'A'), 2 ** 31 - 1, 'offline'] as const),
     logger,
   })
   return { replicas, commits, logger }

@@ -2,9 +2,10 @@
  * Publishes which replicas of this broker are offline, so that every broker lists them to clients. Kafka derives that from the directory of
  * each replica (KIP-858), but here a single log can fail, and be repaired while the broker runs.
  *
- * Invariant: the document only informs clients, and decides no election. It is attached to the broker's lease and names its epoch, so it
- * never describes another process.
+ * The document also lists the replicas on impaired disks, which controller/demotions.ts passes over. It is attached to the broker's lease
+ * and names its epoch, so it never describes another process.
  */
+import { getOrInsert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import {
   encodeOfflineReplicas,
@@ -20,13 +21,17 @@ import type { LeasedSession } from './broker-session.ts'
 /** Keeps the document within one commit, even if each replica belongs to another topic. */
 export const PUBLISHED_REPLICAS_MAX = 10_000
 
+/** See `OfflineReplicasImage`. */
+export type Impairment = 'offline' | 'damaged' | 'failing' | 'slow'
+export type ImpairedReplica = readonly [topicId: Uuid, index: number, impairment: Impairment]
+
 export interface OfflineReplicasOptions {
   readonly brokerId: number
   readonly store: Pick<MetadataStore, 'commit'>
   readonly image: () => MetadataImage
   readonly session: Pick<LeasedSession, 'epoch' | 'lease'>
-  /** Returns the offline replicas in a stable order. */
-  readonly offline: () => readonly (readonly [topicId: Uuid, index: number])[]
+  /** Returns the replicas in a stable order, the offline ones first. */
+  readonly impaired: () => readonly ImpairedReplica[]
   readonly logger: Logger
 }
 
@@ -41,19 +46,24 @@ export class OfflineReplicas {
   /** Makes one attempt to correct the document. The caller repeats the call periodically, which also retries. Never rejects. */
   async publish(): Promise<void> {
     const { brokerId, store, image, session, logger } = this.#options
-    const { features, brokers, offlineReplicas } = image()
+    const { features, brokers, offlineReplicas, revision } = image()
     const { epoch, lease } = session
     const mayWrite = levelToRaise(features, SECURITY_LEVEL) === null && brokers.get(brokerId)?.epoch === epoch
     if (this.#isWriting || !mayWrite || lease?.isLive() !== true) return
-    const [offline, stored] = [this.#options.offline(), offlineReplicas.get(brokerId)]
-    const value = offline.length === 0 ? undefined : encodeOfflineReplicas({ epoch, replicas: byTopic(offline) })
+    const impaired = this.#options.impaired()
+    const stored = offlineReplicas.get(brokerId)
+    const value =
+      impaired.length === 0 ? undefined : documentOf(impaired, { epoch, since: stored?.slow?.since ?? revision })
     if (value === (stored && encodeOfflineReplicas(stored))) return
-    if (offline.length > PUBLISHED_REPLICAS_MAX)
-      logger.warn('Too many replicas are offline, so other brokers list only some of them. Check the disks', {
-        event: 'log.offline-list-truncated',
-        count: offline.length,
-        limit: PUBLISHED_REPLICAS_MAX,
-      })
+    if (impaired.length > PUBLISHED_REPLICAS_MAX)
+      logger.warn(
+        'Too many replicas are offline or on impaired disks, so other brokers know only some of them. Check the disks',
+        {
+          event: 'log.offline-list-truncated',
+          count: impaired.length,
+          limit: PUBLISHED_REPLICAS_MAX,
+        },
+      )
     const key = offlineReplicasKey(brokerId)
     const change = value === undefined ? { puts: [], deletes: [key] } : { puts: [{ key, value }], deletes: [], lease }
     this.#isWriting = true
@@ -68,9 +78,21 @@ export class OfflineReplicas {
   }
 }
 
-function byTopic(offline: ReturnType<OfflineReplicasOptions['offline']>): Map<Uuid, Set<number>> {
-  const replicas = new Map<Uuid, Set<number>>()
-  for (const [topicId, index] of offline.slice(0, PUBLISHED_REPLICAS_MAX))
-    replicas.set(topicId, (replicas.get(topicId) ?? new Set<number>()).add(index))
-  return replicas
+function documentOf(impaired: readonly ImpairedReplica[], { epoch, since }: { epoch: number; since: number }): string {
+  const lists: Record<Impairment, Map<Uuid, Set<number>>> = {
+    offline: new Map(),
+    damaged: new Map(),
+    failing: new Map(),
+    slow: new Map(),
+  }
+  for (const [topicId, index, impairment] of impaired.slice(0, PUBLISHED_REPLICAS_MAX))
+    getOrInsert(lists[impairment], topicId, () => new Set<number>()).add(index)
+  const { offline, damaged, failing, slow } = lists
+  return encodeOfflineReplicas({
+    epoch,
+    replicas: offline,
+    ...(damaged.size > 0 && { damaged }),
+    ...(failing.size > 0 && { failing }),
+    ...(slow.size > 0 && { slow: { since, replicas: slow } }),
+  })
 }

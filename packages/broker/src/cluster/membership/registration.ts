@@ -6,7 +6,7 @@
  * (liveness-plans.ts).
  *
  * The broker keeps running while the store is unreachable. If its session expires, it writes a new session key when the store is available
- * again. It gives up the session itself while its disks hang (disk-watch.ts).
+ * again. It gives up the session itself while its disks hang (partition/health/disk-watch.ts).
  */
 import { aborted, type Deferred, deferred } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
@@ -33,8 +33,14 @@ import {
 import type { RegisterBroker } from '../commands/controller-client.ts'
 import { planAdvertise, planRegisterBroker, planRetirement } from '../controller/broker-plans.ts'
 import type { LeasedSession } from './broker-session.ts'
-import type { DiskState } from './disk-watch.ts'
 import { planRevocation } from './session-revocation.ts'
+
+/**
+ * - `impaired`: a log directory rejects or blocks producers, but the broker still follows the metadata. A broker without the object store
+ *   that it needs reports the same state (`lifecycle/join-cluster.ts`).
+ * - `hung`: the broker cannot store a change of the metadata, and so would not even learn that it was replaced as a leader.
+ */
+export type DiskState = 'writable' | 'impaired' | 'hung'
 
 export interface RegistrationOptions {
   readonly store: MetadataStore

@@ -98,6 +98,8 @@ import { saslAuthenticate } from '../36-sasl-authenticate.ts'
 import { consumerGroupHeartbeat } from '../68-consumer-group-heartbeat.ts'
 import { trustClock } from '../10013-trust-clock.ts'
 import { describeClock } from '../10021-describe-clock.ts'
+import { probeDisks } from '../10060-probe-disks.ts'
+import { probeReplica } from '../10061-probe-replica.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 import { type LazyApi, lazy, type ServedApi } from '../request/handler.ts'
 import type { LazyParts } from './lazy-parts.ts'
@@ -253,6 +255,8 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LazyApi)[] {
     lazy(DescribeListener, async () => (await import('../10024-describe-listener.ts')).describeListener(parts)),
     lazy(DescribeStrays, async () => (await import('../10050-describe-strays.ts')).describeStrays(parts)),
     lazy(RemoveStrays, async () => (await import('../10051-remove-strays.ts')).removeStrays(parts)),
+    probeDisks(parts),
+    probeReplica(parts),
   ]
   if (parts.checkedClock) all.push(trustClock(parts.checkedClock), describeClock(parts.checkedClock.report))
   const served = parts.config().unstableApiVersions ? all : all.map(withoutUnstable)

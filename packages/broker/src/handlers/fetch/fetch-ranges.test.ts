@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isFileRange, type MessagePart } from '@ottla/base/sending'
 import { MemoryFileSender } from '@ottla/base/testing/memory-file-sender.ts'
+import { errorCode } from '@ottla/protocol'
 import { batchBaseOffset, batchesIn, buildEndTransactionBatch } from '@ottla/protocol/records'
 import { DIRECTORY, NOW_MS, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { broker, FetchFixture, type FetchParams } from '../../testing/fetch-fixture.ts'
@@ -129,4 +130,47 @@ test('a range that cannot be read while it is sent is reported for its partition
   const { partition } = await fixture.fetch()
   ;(partition.records as MessagePart[]).find(isFileRange)!.failed(new Error('Cannot read'))
   assert.equal(fixture.log.logger.lines.at(-1)!.fields['event'], 'partition.read-failed')
+})
+
+/** Inverts the last byte of the first batch, which only its CRC covers. */
+function corruptFirstBatch({ log: { disk } }: FetchFixture): void {
+  const file = disk.open(`${DIRECTORY}/00000000000000000000.log`)
+  file.write(Buffer.of(~disk.readFile(file.path)[BATCH_BYTES - 1]!), BATCH_BYTES - 1)
+  file.close()
+}
+
+test('a batch with a wrong CRC is withheld, unless no other replica can read it', async () => {
+  const fixture = await open()
+  corruptFirstBatch(fixture)
+  assert.equal((await fetched(fixture, {})).response.errorCode, errorCode('KAFKA_STORAGE_ERROR'))
+  fixture.partition.reads.damage!.stage = 'shared'
+  assert.deepEqual((await fetched(fixture, {})).response.records, [0, 1, 2, 3, 4, 5])
+})
+
+test('shared damage does not hide another corrupt batch', async () => {
+  const fixture = await open()
+  const { reads } = fixture.partition
+  reads.faulted({ offset: 3, segmentOffset: 0, error: new Error('Corrupt') })
+  reads.damage!.stage = 'shared'
+  corruptFirstBatch(fixture)
+  await fetched(fixture, {})
+  assert.deepEqual([reads.damage!.offset, reads.awaitsFailover, reads.isCheckedAt(3)], [0, true, false])
+})
+
+test('a wrong CRC in a range is found when its reader asks for it again', async () => {
+  const fixture = await open(new MemoryFileSender())
+  corruptFirstBatch(fixture)
+  for (const expected of [undefined, 0]) {
+    assert.ok((await fetched(fixture, {})).isLent)
+    await fixture.log.time.run(1000)
+    assert.equal(fixture.partition.reads.damage?.offset, expected)
+  }
+})
+
+test('a range with a wrong CRC is not sent', async (t) => {
+  const fixture = await open(new MemoryFileSender())
+  corruptFirstBatch(fixture)
+  const { response } = await fetched(fixture, {})
+  t.todo('Sendfile can send a corrupt batch although another replica is intact')
+  assert.deepEqual(response.records, [])
 })

@@ -81,5 +81,6 @@ export function readError(partition: Partition, error: unknown): ErrorName {
   const isDamage = [CorruptLogError, RecordFormatError, DecompressionError].some((kind) => error instanceof kind)
   if (!isDamage) throw error
   partition.reads.failed(error as Error)
-  return 'CORRUPT_MESSAGE'
+  // Clients retry a storage error with new metadata, whereas they pass corruption on to the application.
+  return partition.reads.awaitsFailover ? 'KAFKA_STORAGE_ERROR' : 'CORRUPT_MESSAGE'
 }

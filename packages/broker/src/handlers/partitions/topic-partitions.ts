@@ -35,12 +35,16 @@ export function localPartitionView(parts: Parts, topicId: string, partition: Par
   const { offlineReplicas: published, brokers } = parts.image()
   const isOffline = partitions.isOffline(topicId, partition.index)
   if (published.size === 0 && !isOffline) return leader === partition.leader ? partition : { ...partition, leader }
-  const failedReplicas = partition.replicas.filter((id) => {
-    if (id === brokerId) return isOffline
+  const isListed = (id: number, list: 'replicas' | 'damaged' | 'failing'): boolean => {
     const its = published.get(id)
-    return its?.epoch === brokers.get(id)?.epoch && its?.replicas.get(topicId)?.has(partition.index) === true
-  })
-  const hasFailed = failedReplicas.includes(partition.leader) || failedReplicas.includes(leader)
+    return its?.epoch === brokers.get(id)?.epoch && its?.[list]?.get(topicId)?.has(partition.index) === true
+  }
+  const offline = partition.replicas.filter((id) => (id === brokerId ? isOffline : isListed(id, 'replicas')))
+  // Tools must not count on a damaged or failing replica. But if it still leads, clients need it for the records that it can read.
+  const failedReplicas = partition.replicas.filter(
+    (id) => offline.includes(id) || isListed(id, 'damaged') || isListed(id, 'failing'),
+  )
+  const hasFailed = offline.includes(partition.leader) || offline.includes(leader)
   return { ...partition, leader: hasFailed ? NO_LEADER : leader, failedReplicas }
 }
 

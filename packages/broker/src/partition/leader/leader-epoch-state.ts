@@ -367,6 +367,11 @@ export class LeaderEpochState {
     return this.#propose([...this.#set.isr, replicaId])
   }
 
+  /** Proposes shrinking the ISR by this follower. */
+  proposeWithout(replicaId: number): IsrProposal {
+    return this.#propose(this.#set.isr.filter((id) => id !== replicaId))
+  }
+
   /**
    * Proposes an ISR shrink that removes the followers that have not caught up for longer than `replica.lag.time.max.ms`. Returns null if
    * there is no such follower, or a proposal is pending.

@@ -25,6 +25,7 @@ async function leading(changes: Partial<PartitionImage> = {}, state: keyof typeo
     cluster: {
       session: { epoch: 11, ...SESSIONS[state] },
       imageFreshness,
+      demotions: () => null,
       brokers: { eligibleEpoch: (id) => 10 + id },
       propose: (proposed) => void proposals.push(proposed),
       scheduleRecheck: (recheck) => void rechecks.push(recheck),

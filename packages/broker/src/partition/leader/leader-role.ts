@@ -10,6 +10,7 @@ import type { Timers } from '@ottla/base/time'
 import type { PartitionImage, Uuid } from '@ottla/metadata'
 import { errorWithoutStack } from '@ottla/protocol'
 import type { Log } from '@ottla/storage'
+import type { Demotions } from '../../cluster/controller/demotions.ts'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import type { ImageFreshness } from '../../cluster/membership/session-confirmation.ts'
 import type { LeaderRecovery } from '../partition-storage.ts'
@@ -33,6 +34,8 @@ export interface LeaderPorts extends AppendPorts {
   readonly session: BrokerSession
   readonly imageFreshness: Pick<ImageFreshness, 'currentAtMs' | 'refresh'>
   readonly brokers: KnownBrokers
+  /** Those of the latest image. */
+  readonly demotions: () => Demotions | null
   readonly propose: (proposed: ProposedIsr) => void
   /** `replica.lag.time.max.ms` */
   readonly lagMaxMs: () => number
@@ -67,6 +70,11 @@ export class LeaderRole {
   readonly appends: LeaderAppends
   /** Lets pending batches commit before a planned change of leader, so that producers do not retry and duplicate them. */
   readonly transferHold: TransferHold
+  /**
+   * Set while this leader asks to be replaced because its disk hangs. That disk may keep it from learning of its successor, so it accepts no
+   * batches, and expects a new leader as if its session had expired.
+   */
+  isHandingOver = false
   readonly #partition: LedPartition
   readonly #ports: LeaderPorts
   readonly #log: Log
@@ -139,9 +147,9 @@ export class LeaderRole {
     this.advance()
   }
 
-  /** Whether the controller may have elected a follower as the new leader, because this broker's session has expired. */
+  /** Whether the controller may have elected a follower as the new leader, because this broker's session has expired, or it hands over. */
   get mayHaveNewLeader(): boolean {
-    return !this.#epochState.isAlone && this.#ports.session.isExpired
+    return !this.#epochState.isAlone && (this.#ports.session.isExpired || this.isHandingOver)
   }
 
   /**
@@ -325,8 +333,17 @@ export class LeaderRole {
   }
 
   get #joiningRules(): JoiningRules {
-    const { brokers, lagMaxMs } = this.#ports
-    return { brokers, lagMaxMs: lagMaxMs(), nowMs: this.#ports.clock.monotonicMs() }
+    const { brokers, lagMaxMs, clock } = this.#ports
+    const eligibleEpoch = (id: number): number | null => (this.#isDemoted(id) ? null : brokers.eligibleEpoch(id))
+    return { brokers: { eligibleEpoch }, lagMaxMs: lagMaxMs(), nowMs: clock.monotonicMs() }
+  }
+
+  #isDemoted(replicaId: number): boolean {
+    const { minInSyncReplicas } = this.#rules
+    const { topicId } = this.#partition
+    return (
+      this.#ports.demotions()?.isKeptOutOfIsr(replicaId, { topicId, state: this.#image, minInSyncReplicas }) === true
+    )
   }
 
   /**
@@ -355,7 +372,7 @@ export class LeaderRole {
     if (observed === 'moved') this.#advance()
     this.#confirmations?.check()
     const own = { highWatermark: this.#highWatermark.offset, logStartOffset: this.#partition.logStartOffset }
-    if (epochState.mayJoin(replicaId, own, this.#ports.brokers)) {
+    if (epochState.mayJoin(replicaId, own, this.#ports.brokers) && !this.#isDemoted(replicaId)) {
       this.#ports.probes?.reach('isr.expansion-proposed')
       this.#propose(epochState.proposeWith(replicaId))
     }
@@ -442,6 +459,12 @@ export class LeaderRole {
     this.#propose(proposal)
   }
 
+  /** Proposes removing one demoted follower from the ISR. The next image shows whether a second one may follow. */
+  dropDemotedFollower(): void {
+    const demoted = this.#image.isr.find((id) => id !== this.#ports.brokerId && this.#isDemoted(id))
+    if (demoted !== undefined && !this.hasProposal) this.#propose(this.#epochState.proposeWithout(demoted))
+  }
+
   #propose(proposal: IsrProposal): void {
     const { index, leaderEpoch } = this.#image
     const epochState = this.#epochState
@@ -468,7 +491,7 @@ export class LeaderRole {
   }
 
   /**
-   * Called repeatedly while the broker's session is expired. Fails the pending produce requests if the followers have stopped fetching from
+   * Called repeatedly while `mayHaveNewLeader`. Fails the pending produce requests if the followers have stopped fetching from
    * this leader, so that the producers discover the new leader.
    */
   sessionExpired(): void {

@@ -9,6 +9,7 @@ import type { BrokerConfig } from '@ottla/config'
 import { isEligible, type MetadataImage } from '@ottla/metadata'
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
 import type { FailedLog } from '../../cluster/commands/partition-commands.ts'
+import { Demotions } from '../../cluster/controller/demotions.ts'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import { isRefused } from '../follower/replica-fetcher.ts'
 import { IsrChanges } from '../leader/isr-changes.ts'
@@ -56,6 +57,7 @@ type ReplicationPorts = Pick<
   | 'session'
   | 'imageFreshness'
   | 'brokers'
+  | 'demotions'
   | 'propose'
   | 'lagMaxMs'
   | 'scheduleRecheck'
@@ -80,6 +82,7 @@ export class Replication implements AsyncDisposable {
   readonly #options: ReplicationOptions
   readonly #fetchers: ReplicaFetchers
   readonly #deadFollowerWatch: DeadFollowerWatch
+  #demotions: Demotions | null = null
   #lagTimer: Timer | null = null
   /**
    * Callbacks that check whether a follower that is joining the ISR has died or is lagging, because such a follower holds back the high
@@ -103,6 +106,7 @@ export class Replication implements AsyncDisposable {
       session: cluster.session,
       imageFreshness: cluster.imageFreshness,
       brokers: { eligibleEpoch: (id) => (isEligible(image(), id) ? image().brokers.get(id)!.epoch : null) },
+      demotions: () => this.#demotions,
       propose: (proposed) => isrChanges.propose(proposed),
       lagMaxMs: () => options.config().int('replica.lag.time.max.ms'),
       scheduleRecheck: (recheck) => this.#scheduleRecheck(recheck),
@@ -134,6 +138,13 @@ export class Replication implements AsyncDisposable {
       this.quotas[role].configure({ ...config.replicationQuotaWindows, bytesPerSecond: config.throttledRate(role) })
     }
     this.#fetchers.endIdle()
+    this.#demotions = Demotions.of(this.#options.image())
+    this.#dropDemotedFollowers()
+  }
+
+  #dropDemotedFollowers(): void {
+    if (this.#demotions === null || this.#isOver) return
+    for (const partition of this.#options.all()) if (!partition.isOffline) partition.leaderRole?.dropDemotedFollower()
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -162,6 +173,7 @@ export class Replication implements AsyncDisposable {
     const lagMaxMs = this.#options.config().int('replica.lag.time.max.ms')
     this.#lagTimer = this.#options.timers.after(lagMaxMs / 2, () => {
       for (const partition of this.#options.all()) partition.leaderRole?.dropLaggingFollowers(lagMaxMs)
+      this.#dropDemotedFollowers()
       this.#watchFollowers()
     })
   }

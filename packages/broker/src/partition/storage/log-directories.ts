@@ -12,6 +12,7 @@
  * | `.ottla_generation`    | JSON {"generation":N}: see cluster/membership/data-generations.ts. Replaced          |
  * |                        | atomically and durably; a missing or corrupt file is read as 0                       |
  * | `.ottla-probe`         | written and removed to test whether a failed directory works again                   |
+ * | `.ottla-timing`        | written and removed to time an fsync: see health/sync-meter.ts                       |
  * | `.ottla_lineage_N`     | see lineage-marks.ts                                                                 |
  * | `.ottla_logs`          | see log-summaries-file.ts; written and removed with the marker                       |
  * | `.ottla_journal_*`     | see packages/storage/src/journal/journal-format.ts; none after a clean shutdown      |
@@ -26,6 +27,7 @@ import { type Random, randomUuid } from '@ottla/base'
 import { type BlockingDisk, type DirectoryLock, type Disk, DiskError, SyncQueue } from '@ottla/base/disk'
 import type { Uuid } from '@ottla/protocol'
 import {
+  isDiskFault,
   journalFilesIn,
   LOG_SUMMARIES_NAME,
   LogDirectoryCheckpoints,
@@ -164,6 +166,11 @@ export class LogDirectory {
     return this.#failure !== null
   }
 
+  /** Whether the directory is offline because its disk is faulty or read-only, rather than full. */
+  get isFaulty(): boolean {
+    return isDiskFault(this.#failure)
+  }
+
   /**
    * Whether the directory is offline because of a permanent error. A full or read-only disk, and a lack of file descriptors or memory, are
    * considered transient.
@@ -275,7 +282,8 @@ export class LogDirectory {
     this.#reservation = null
     // Use a separate fsync queue, because producers wait for the journal's first file, and the shared queue may hold thousands of fsyncs.
     const syncs = new SyncQueue(this.#disk)
-    await syncs.replaceFile(`${this.path}/${META_PROPERTIES_NAME}`, reservedProperties(properties, reservation))
+    const path = `${this.path}/${META_PROPERTIES_NAME}`
+    await this.#syncs.track(path, syncs.replaceFile(path, reservedProperties(properties, reservation)))
     this.#reservation = reservation
   }
 

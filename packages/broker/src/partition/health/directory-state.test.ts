@@ -1,0 +1,142 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
+import { TaskHealth } from '@ottla/base/logging'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import type { Timers } from '@ottla/base/time'
+import { DirectoryMonitor, type DirectoryState, HUNG_MS_MAX } from './directory-state.ts'
+import { conditionOf } from './disk-watch.ts'
+import { CHECK_INTERVAL_MS, SyncMeter } from './sync-meter.ts'
+
+/** `lagMs` delays each timer and each completion, as in a process that waits for a core. */
+const NORMAL = {
+  syncMs: 2,
+  peers: [2, 2],
+  lagMs: 0,
+  hasSuccessors: true,
+  isCopying: false,
+  mayDemote: true,
+  isLow: false,
+  isFaulty: false,
+}
+type Conditions = Partial<typeof NORMAL>
+
+/** A directory in which an fsync begins before each check, unless one is pending. */
+function monitored() {
+  const now = { ...NORMAL, path: '/data' }
+  const time = new FakeTime()
+  const health = new TaskHealth(time)
+  const disk = new MemoryDisk({ syncDelay: { timers: time, delayMs: () => now.syncMs + 2 * now.lagMs } })
+  disk.makeDirectory(now.path)
+  const syncs = new SyncQueue(disk, { clock: time })
+  const timers = { after: (ms, callback) => time.after(ms + now.lagMs, callback) } as Timers
+  const monitor = new DirectoryMonitor({
+    directory: now,
+    reserve: now,
+    meter: new SyncMeter(now.path, { disk, syncs, clock: time, timers }),
+    askPeers: async () => now.peers,
+    hasSuccessors: () => now.hasSuccessors,
+    isCopying: () => now.isCopying,
+    mayDemote: () => now.mayDemote,
+    logger: health.observing(new MemoryLogger()),
+  })
+  /** Returns each change of state, with its second. */
+  const run = async (seconds: number, conditions: Conditions = {}): Promise<string> => {
+    const shown = (): string => (monitor.isDemoted && monitor.state === 'slow' ? 'demoted' : monitor.state)
+    const changes: string[] = []
+    let before = shown()
+    Object.assign(now, NORMAL, conditions)
+    for (let second = 1; second <= seconds; second++) {
+      if (syncs.runningSyncs === 0) void syncs.syncNames(now.path)
+      await time.run(CHECK_INTERVAL_MS)
+      monitor.check()
+      if (shown() !== before) changes.push(`${shown()} at ${second}`)
+      before = shown()
+    }
+    return changes.join(', ')
+  }
+  return { run, disk, health }
+}
+
+const NEVER = 10 ** 9
+const CASES: [what: string, conditions: Conditions, changes: string][] = [
+  ['a healthy disk', {}, ''],
+  ['a disk that is far slower than its peers', { syncMs: 300 }, 'demoted at 10'],
+  ['a disk that is far slower than half of its peers', { syncMs: 55, peers: [Infinity, 10] }, 'demoted at 10'],
+  ['a disk that is slower than a minority', { syncMs: 300, peers: [2, 100, 100] }, ''],
+  ['a disk that is slower but fast enough', { syncMs: 45 }, ''],
+  ['a slow disk whose peers do not answer', { syncMs: 300, peers: [Infinity, Infinity] }, ''],
+  ['a slow disk without peers', { syncMs: 300, peers: [] }, ''],
+  ['a slow disk without the setting', { syncMs: 300, mayDemote: false }, 'slow at 10'],
+  ['a slow disk during a catch-up', { syncMs: 300, isCopying: true }, 'slow at 10'],
+  ['a healthy disk of a starved process', { lagMs: 200 }, ''],
+  ['a disk that hangs alone', { syncMs: NEVER }, 'hung at 6'],
+  ['a disk that hangs like its peers', { syncMs: NEVER, peers: [Infinity] }, 'hung at 31'],
+  [
+    'a hung disk with only sole replicas',
+    { syncMs: NEVER, hasSuccessors: false, isCopying: true },
+    'slow at 11, hung at 31',
+  ],
+  [
+    'a disk that hangs like half of its peers',
+    { syncMs: NEVER, peers: [2, Infinity], isCopying: true },
+    'slow at 11, hung at 31',
+  ],
+  ['a disk that hangs without the setting', { syncMs: NEVER, mayDemote: false }, 'slow at 11, hung at 31'],
+  ['a full disk', { isLow: true }, 'full at 1'],
+  ['a faulty disk', { isLow: true, isFaulty: true }, 'failed at 1'],
+]
+
+for (const [what, conditions, changes] of CASES)
+  test(`the state of ${what}`, async () => assert.equal(await monitored().run(40, conditions), changes))
+
+test('a disk on which each fsync takes seconds causes one failover, and can hang again after a recovery', async () => {
+  const { run } = monitored()
+  assert.match(await run(60, { syncMs: 7500 }), /^hung at 6$/)
+  assert.match(await run(60), /^healthy/)
+  assert.equal(await run(10, { syncMs: NEVER }), 'hung at 6')
+})
+
+test('the probation grows with each relapse, until the disk has been fast for hours', async () => {
+  const { run } = monitored()
+  const returns: string[] = []
+  for (const seconds of [40, 310, 7300, 40]) {
+    await run(15, { syncMs: 300 })
+    returns.push(await run(seconds))
+  }
+  assert.deepEqual(returns, ['healthy at 30', 'healthy at 300', 'healthy at 3600', 'healthy at 30'])
+})
+
+test('a demotion follows the setting at once, and outlasts the catch-up that it causes', async () => {
+  const { run } = monitored()
+  await run(15, { syncMs: 300, mayDemote: false })
+  assert.equal(await run(5, { syncMs: 300 }), 'demoted at 1')
+  assert.equal(await run(40, { syncMs: 300, isCopying: true }), '')
+  assert.equal(await run(5, { syncMs: 300, mayDemote: false }), 'slow at 1')
+})
+
+test('a slow disk is reported with its directory and its time until it has recovered, and no probe is left', async () => {
+  const { run, health, disk } = monitored()
+  await run(15, { syncMs: 300 })
+  assert.match(health.failures()[0]!.message, /"\/data" is slow: an fsync takes 300 ms, against 2 ms/)
+  await run(40)
+  assert.deepEqual([health.failures(), disk.list('/data')], [[], []])
+})
+
+test('a broker gives up its session only after a long hang of all its directories, or of the copy of the metadata', () => {
+  const almost = HUNG_MS_MAX - 1
+  const cases: [DirectoryState[], stalledMs: number, metadataStalledMs: number, expected: string][] = [
+    [['healthy', 'slow', 'failed'], 0, almost, 'writable, controls'],
+    [['healthy', 'full'], 0, 0, 'impaired, controls'],
+    [['hung', 'healthy'], HUNG_MS_MAX, 0, 'impaired, controls'],
+    [['hung', 'hung'], almost, almost, 'writable'],
+    [['hung', 'hung'], HUNG_MS_MAX, 0, 'hung'],
+    [['healthy', 'full'], 0, HUNG_MS_MAX, 'hung'],
+  ]
+  for (const [states, stalledMs, metadataStalledMs, expected] of cases) {
+    const directories = states.map((state) => ({ state, stalledMs: state === 'hung' ? stalledMs : 0 }))
+    const { state, canControl } = conditionOf(directories, metadataStalledMs)
+    assert.equal(`${state}${canControl ? ', controls' : ''}`, expected)
+  }
+})

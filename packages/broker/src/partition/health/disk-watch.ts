@@ -1,0 +1,172 @@
+/**
+ * Checks the log directories and the damaged replicas every second, and derives from their states what this broker publishes: whether it
+ * can write (`Registration.setDiskState`), and which of its replicas are impaired (`OfflineReplicas`).
+ */
+import type { SyncProgress } from '@ottla/base/disk'
+import type { Logger } from '@ottla/base/logging'
+import type { Timer } from '@ottla/base/time'
+import type { BrokerConfig } from '@ottla/config'
+import { hasLeader, isEligible, requiredInSync } from '@ottla/metadata'
+import type { ImpairedReplica, Impairment } from '../../cluster/membership/offline-replicas.ts'
+import type { DiskState } from '../../cluster/membership/registration.ts'
+import type { LeaderRole } from '../leader/leader-role.ts'
+import type { Partition } from '../partition.ts'
+import type { Partitions } from '../partitions.ts'
+import type { LogDirectory } from '../storage/log-directories.ts'
+import { DamagedReplicas } from './damaged-replicas.ts'
+import { DirectoryMonitor, type DirectoryState, HUNG_MS_MAX } from './directory-state.ts'
+import { DiskPeers, type DiskPeersOptions } from './disk-peers.ts'
+import { CHECK_INTERVAL_MS, Stall } from './sync-meter.ts'
+
+/** A failed directory is probed once in this many checks. */
+const REPAIR_CHECKS = 10
+/** A hang is announced once in this many checks. */
+const ANNOUNCEMENT_CHECKS = 30
+
+export interface DiskCondition {
+  readonly state: DiskState
+  /** Whether the broker has a disk on which a controller could store the metadata. */
+  readonly canControl: boolean
+}
+
+export interface DiskWatchOptions extends DiskPeersOptions {
+  readonly partitions: Partitions
+  readonly config: () => BrokerConfig
+  /** The writes of the local copy of the metadata; null if the broker has no copy. */
+  readonly metadataWrites: SyncProgress | null
+  /** Called after every check, even if the state is unchanged. */
+  readonly onState: (condition: DiskCondition) => void
+  readonly logger: Logger
+}
+
+export class DiskWatch implements Disposable {
+  readonly #options: DiskWatchOptions
+  readonly #monitors: Partitions['monitors']
+  readonly #damaged: DamagedReplicas
+  readonly #metadata: Stall | null
+  readonly #peers: DiskPeers
+  #handingOver: readonly LeaderRole[] = []
+  #checks = 0
+  #hungChecks = 0
+  #timer: Timer | null = null
+
+  constructor(options: DiskWatchOptions) {
+    const { brokerId, partitions, config, logger } = options
+    const peers = new DiskPeers(options)
+    this.#options = options
+    this.#peers = peers
+    this.#monitors = partitions.monitors
+    this.#damaged = new DamagedReplicas({ brokerId, partitions, peers })
+    this.#metadata = options.metadataWrites && new Stall(options.metadataWrites)
+    for (const [directory, meter] of partitions.syncMeters) {
+      const monitor = new DirectoryMonitor({
+        directory,
+        meter,
+        reserve: partitions.reserves.of(directory),
+        askPeers: () => peers.syncTimes(),
+        hasSuccessors: () => partitions.heldIn(directory).some(isDispensable),
+        isCopying: () => this.#isCopying(directory),
+        mayDemote: () => config().boolean('slow.disk.demotion.enable'),
+        logger,
+      })
+      this.#monitors.set(directory, monitor)
+    }
+  }
+
+  /** Checks the disks now, and then every second until disposal. */
+  start(): void {
+    const { partitions, onState, timers } = this.#options
+    const isRepairDue = ++this.#checks % REPAIR_CHECKS === 0
+    for (const [directory, monitor] of this.#monitors) {
+      monitor.check()
+      if (isRepairDue && monitor.state === 'failed') void partitions.health.probe(directory)
+    }
+    this.#damaged.check()
+    this.#metadata?.check()
+    const directories = Array.from(this.#monitors, ([directory, { state }]) => ({
+      directory,
+      state,
+      stalledMs: partitions.syncMeters.get(directory)!.stall.ms,
+    }))
+    const condition = conditionOf(directories, this.#metadata?.ms ?? 0)
+    this.#handOver(
+      directories.filter(({ state, stalledMs }) => state === 'hung' && stalledMs > 0).map((one) => one.directory),
+    )
+    this.#announce(condition.state)
+    onState(condition)
+    this.#timer = timers.after(CHECK_INTERVAL_MS, () => this.start())
+  }
+
+  /** Precedes the publication, so that no batch is acknowledged after the election of a successor. */
+  #handOver(stalled: readonly LogDirectory[]): void {
+    for (const role of this.#handingOver) role.isHandingOver = false
+    const dispensable = stalled.flatMap((directory) => this.#options.partitions.heldIn(directory)).filter(isDispensable)
+    this.#handingOver = dispensable.flatMap(({ leaderRole }) => leaderRole ?? [])
+    for (const role of this.#handingOver) {
+      role.isHandingOver = true
+      role.sessionExpired()
+    }
+  }
+
+  #announce(state: DiskState): void {
+    const hung = this.#monitors.entries().find(([, monitor]) => monitor.state === 'hung')?.[0]
+    if (state !== 'hung' || hung === undefined) this.#hungChecks = 0
+    else if (this.#hungChecks++ % ANNOUNCEMENT_CHECKS === 0) this.#peers.announceHang(hung.path)
+  }
+
+  /** See `OfflineReplicasOptions`. */
+  impaired(): ImpairedReplica[] {
+    const { partitions } = this.#options
+    const impaired = partitions.offline().map((key): ImpairedReplica => [...key, 'offline'])
+    if (!this.#damaged.isAny && this.#monitors.values().every(({ state }) => state === 'healthy')) return impaired
+    for (const partition of partitions.all()) {
+      const impairment = partition.isOffline ? null : this.#impairmentOf(partition)
+      if (impairment !== null) impaired.push([partition.topicId, partition.index, impairment])
+    }
+    return impaired
+  }
+
+  [Symbol.dispose](): void {
+    this.#timer?.cancel()
+  }
+
+  #impairmentOf(partition: Partition): Impairment | null {
+    const { state, isDemoted } = this.#monitors.get(this.#options.partitions.directoryOf(partition))!
+    const stage = partition.reads.damage?.stage
+    if (state === 'failed' || stage === 'replaceable') return 'failing'
+    // Where the ISR needs a hung replica, producers would wait for it under any leader.
+    if (state === 'hung' && (!partition.isInIsr || isDispensable(partition))) return 'failing'
+    if (stage === 'local') return 'damaged'
+    return isDemoted ? 'slow' : null
+  }
+
+  #isCopying(directory: LogDirectory): boolean {
+    const { partitions } = this.#options
+    if ([...partitions.moves.progress()].some(({ destination }) => destination === directory)) return true
+    return partitions.heldIn(directory).some((one) => partitions.isMoving(one) || this.#hasCatchUp(one))
+  }
+
+  /** Whether this replica is catching up, or leads one that is. */
+  #hasCatchUp(partition: Partition): boolean {
+    const image = this.#options.image()
+    const { replicas, isr } = partition.image
+    if (partition.isOffline || !hasLeader(image, partition.image)) return false
+    if (partition.leaderRole === null) return !partition.isInIsr && !partition.followerRole.hasCaughtUp
+    return replicas.some((id) => !isr.includes(id) && isEligible(image, id) && !image.offlineReplicas.has(id))
+  }
+}
+
+function isDispensable({ isInIsr, image, rules }: Partition): boolean {
+  return isInIsr && image.isr.length > requiredInSync(image, rules.minInSyncReplicas)
+}
+
+/** A hang affects the whole broker only after HUNG_MS_MAX, because that also moves the partitions which gain nothing by it. */
+export function conditionOf(
+  directories: readonly { readonly state: DirectoryState; readonly stalledMs: number }[],
+  metadataStalledMs: number,
+): DiskCondition {
+  const overdue = directories.filter(({ stalledMs }) => stalledMs >= HUNG_MS_MAX).length
+  if (overdue === directories.length || metadataStalledMs >= HUNG_MS_MAX) return { state: 'hung', canControl: false }
+  const isImpaired = overdue > 0 || directories.some(({ state }) => state === 'full')
+  return { state: isImpaired ? 'impaired' : 'writable', canControl: directories.some(({ state }) => state !== 'hung') }
+}

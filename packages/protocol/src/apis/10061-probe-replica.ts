@@ -1,0 +1,17 @@
+/** ProbeReplica (10061), an Ottla extension between brokers. A replica that cannot read a batch asks whether another replica can. */
+import { api } from '../codec.ts'
+import { int16, int32, int64, uuid } from '../types.ts'
+
+export const ProbeReplica = api(10_061, 'ProbeReplica', { versions: [0, 0], flexible: 0, listeners: ['broker'] }, {
+  request: {
+    topicId: uuid,
+    index:   int32,
+    offset:  int64,
+  },
+  response: {
+    throttleTimeMs: int32.default(0),
+    errorCode:      int16,
+    /** The offset up to which the batches are intact, about 1 MiB further on; −1 if they cannot be read. */
+    nextOffset:     int64,
+  },
+})
