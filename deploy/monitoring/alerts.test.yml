@@ -353,3 +353,26 @@ tests:
           - { labels: '{alertname="OttlaGroupRecordsExpired",severity="ticket"}', value: 1 }
           - { labels: '{alertname="OttlaGroupUnsubscribed",severity="ticket"}', value: 1 }
           - { labels: '{alertname="OttlaGroupVeryLate",severity="page",consumergroup="wavering"}', value: 1 }
+  - name: a slow disk is one alert, with its directory and its fsync time
+    interval: 15s
+    input_series:
+      - { series: 'ottla_disk_sync_seconds{job="ottla",instance="a",path="/data",state="slow"}', values: '0.3x40' }
+      - { series: 'ottla_background_task_failures{job="ottla",instance="a",task="disk-slow"}', values: '1x40' }
+      - { series: 'ottla_under_replicated_partitions{job="ottla",instance="b"}', values: '5x40' }
+    promql_expr_test:
+      - expr: count by (alertname, path) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{alertname="OttlaDiskSlow",path="/data"}', value: 1 }]
+  - name: a failed disk is one alert, even if no log is offline
+    interval: 15s
+    input_series:
+      - { series: 'ottla_disk_sync_seconds{job="ottla",instance="a",path="/data",state="failed"}', values: '0x40' }
+      - { series: 'ottla_offline_partitions{job="ottla",instance="a"}', values: '0x40' }
+      - { series: 'ottla_log_sync_failures_total{job="ottla",instance="a"}', values: '0+1x40' }
+      - { series: 'ottla_journal_errors_total{job="ottla",instance="a",path="/data"}', values: '0+1x40' }
+      - { series: 'ottla_background_task_failures{job="ottla",instance="a",task="journal"}', values: '1x40' }
+      - { series: 'ottla_under_replicated_partitions{job="ottla",instance="b"}', values: '5x40' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{alertname="OttlaLogFailed"}', value: 1 }]

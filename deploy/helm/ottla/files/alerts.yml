@@ -61,15 +61,31 @@ groups:
           action: Start the brokers that are down.
           runbook: docs/operate/troubleshooting.md#under-replicated-partitions
       - alert: OttlaLogFailed
-        expr: ottla_offline_partitions > 0
+        expr: ottla_offline_partitions > 0 or on (instance, broker) (ottla_offline_partitions and on (instance, broker) ottla_disk_sync_seconds{state="failed"})
         for: 10s
         labels: { severity: page }
         annotations:
-          summary: The logs of {{ $value }} partitions have failed on {{ $labels.instance }}
-          action: Repair the disk or free space. The broker reopens the logs automatically within 30 seconds.
+          summary: A disk or its logs have failed on {{ $labels.instance }}, and {{ $value }} logs are offline
+          action: Run "ottla top" for the directory. Repair the disk or free space. The broker reopens the logs automatically within 30 seconds.
           runbook: docs/operate/storage.md#disk-failures
+      - alert: OttlaDiskHung
+        expr: ottla_disk_sync_seconds{state="hung"}
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.path }} of {{ $labels.instance }} has completed no fsync for {{ $value | humanizeDuration }}"
+          action: Check the disk. Other replicas have taken over, and the broker recovers when the disk responds.
+          runbook: docs/operate/storage.md#disk-failures
+      - alert: OttlaDiskSlow
+        expr: ottla_disk_sync_seconds{state="slow"}
+        for: 3m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.path }} of {{ $labels.instance }} is far slower than other disks: an fsync takes {{ $value | humanizeDuration }}"
+          action: Check the disk and its I/O limits, or replace it. With slow.disk.demotion.enable=true, producers do not wait for it.
+          runbook: docs/operate/storage.md#slow-disks
       - alert: OttlaSyncFailed
-        expr: increase(ottla_log_sync_failures_total[5m]) > 0
+        expr: increase(ottla_log_sync_failures_total[5m]) > 0 unless on (instance, broker) max_over_time(ottla_disk_sync_seconds{state="failed"}[5m])
         labels: { severity: page }
         annotations:
           summary: A disk write has failed on {{ $labels.instance }}
@@ -106,7 +122,7 @@ groups:
           action: Correct a wrong clock within an hour. After a downtime, wait for that hour, or run "ottla broker trust-clock". See "Wrong clocks" in docs/operate/storage.md.
           runbook: docs/operate/storage.md#wrong-clocks
       - alert: OttlaUnderReplicated
-        expr: ottla_under_replicated_partitions > 0
+        expr: ottla_under_replicated_partitions > 0 unless on (job) (ottla_disk_sync_seconds{state=~"slow|failed|hung"} unless on (job) ottla_problem{kind="under-replicated"})
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -122,7 +138,7 @@ groups:
           action: Use a faster disk or more log directories, or move partitions to other brokers.
           runbook: docs/reference/problems.md#the-journal-is-full-or-fails
       - alert: OttlaJournalErrors
-        expr: increase(ottla_journal_errors_total[5m]) > 0
+        expr: increase(ottla_journal_errors_total[5m]) > 0 unless on (instance, broker) max_over_time(ottla_disk_sync_seconds{state="failed"}[5m])
         labels: { severity: ticket }
         annotations:
           summary: The journal of {{ $labels.path }} on {{ $labels.instance }} cannot be written, so acks=all takes longer
@@ -286,7 +302,7 @@ groups:
           action: Run "ottla cluster balancer" for the reason and the remedy.
           runbook: docs/operate/balancer.md
       - alert: OttlaBackgroundTaskFailing
-        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|expired-records|clock|certificate-renewal|certificate-expiry|disk-forecast|process-stall|strays"} > 0 unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0
+        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|expired-records|clock|certificate-renewal|certificate-expiry|disk-forecast|disk-hung|disk-slow|peer-disk|process-stall|strays"} > 0 unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0 unless (ottla_background_task_failures{task=~"coordinator-load|file-deletion|journal|log-cleaner|log-retention|metadata-copy|replication|uncleanable-log|unreadable-log"} and on (instance, broker) ottla_disk_sync_seconds{state=~"failed|hung"})
         for: 5m
         labels: { severity: ticket }
         annotations:

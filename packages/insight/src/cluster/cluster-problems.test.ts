@@ -67,3 +67,55 @@ for (const [what, isr, offline, minimum, expected] of [
     assert.match(behind.map(({ severity, message }) => `${severity}: ${message}`).join(), expected)
   })
 }
+
+/** The problems of a cluster in which broker 3 is out of sync. A failure is `[broker, task, subject]`. */
+function withDisk(
+  tasks: readonly (readonly [number, string, string?])[],
+  { alive = [1, 2, 3], isr = [1, 2], offlineReplicas = [] as number[], hasFailed = false, minimum = 1 } = {},
+): string[] {
+  const partition = {
+    partition: 0,
+    replicas: [1, 2, 3],
+    leader: 1,
+    leaderEpoch: 0,
+    isr,
+    offlineReplicas,
+    error: 'NONE' as const,
+  }
+  const problems = problemsOf({
+    topics: [{ name: 't', topicId: '', isInternal: false, error: null, partitions: [partition] }],
+    brokers: alive.map((id) => ({ id, disks: [] }) as never),
+    directories: hasFailed ? [{ nodeId: 3, path: '/data', error: new Error('EROFS') } as never] : [],
+    silent: [],
+    minimums: new Map([['t', minimum]]),
+    failures: tasks.map(([nodeId, task, subject = '']) => ({ nodeId, task, subject, message: 'A. B', durationMs: 0 })),
+  })
+  return problems.map(({ kind, code, values }) => `${kind ?? code} ${values.broker ?? values.topic}`)
+}
+
+test('an impaired disk is one problem', () => {
+  const offlineReplicas = [3]
+  const symptoms = ['journal', 'metadata-copy', 'unreadable-log'].map((task) => [3, task] as const)
+  const relayed = [1, 2].map((id) => [id, 'peer-disk', '3'] as const)
+  assert.deepEqual(withDisk([[3, 'disk-slow']]), ['disk-slow 3'])
+  assert.deepEqual(withDisk([[3, 'unreadable-log']], { offlineReplicas }), ['unreadable-log 3'])
+  assert.deepEqual(withDisk(symptoms, { offlineReplicas, hasFailed: true }), ['directory-failed 3'])
+  assert.deepEqual(withDisk([[3, 'disk-hung'], ...symptoms], { offlineReplicas }), ['disk-hung 3'])
+  assert.deepEqual(withDisk(relayed, { offlineReplicas, alive: [1, 2] }), ['disk-hung 3'])
+  assert.deepEqual(withDisk(relayed, { isr: [1, 2, 3] }), [])
+})
+
+test('an impaired disk hides neither rejected writes nor other causes', () => {
+  assert.deepEqual(withDisk([], { hasFailed: true, minimum: 3 }), ['directory-failed 3', 'replicas-behind t'])
+  assert.deepEqual(withDisk([[3, 'disk-slow']], { isr: [1] }), ['replicas-behind t', 'disk-slow 3'])
+  assert.deepEqual(
+    withDisk(
+      [
+        [2, 'journal'],
+        [3, 'clock'],
+      ],
+      { hasFailed: true },
+    ),
+    ['directory-failed 3', 'task-failing 2', 'task-failing 3'],
+  )
+})

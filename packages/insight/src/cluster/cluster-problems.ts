@@ -1,6 +1,7 @@
 /** Detects the problems of a cluster, and suggests remedies. This module has no side effects. */
 import type { LogDirectory, TaskFailure, TopicDescription } from '@ottla/client/admin'
 import type { BrokerSummary, HostSummary } from '../views.ts'
+import { DiskSymptoms } from './disk-symptoms.ts'
 import type { UnreadBroker } from './log-directories.ts'
 import type { Finding } from './problem-identity.ts'
 import { isUnderMinIsr, isUnderReplicated } from './replication.ts'
@@ -31,6 +32,9 @@ const CONDITIONS: ReadonlyMap<string, Finding['severity']> = new Map([
   ['metadata-store', 'error'],
   ['certificate-expiry', 'error'],
   ['certificate-renewal', 'warning'],
+  ['disk-hung', 'error'],
+  ['unreadable-log', 'error'],
+  ['disk-slow', 'warning'],
   ['disk-forecast', 'warning'],
   ['metadata-member', 'warning'],
   ['outdated-client', 'warning'],
@@ -43,15 +47,16 @@ export function problemsOf(state: Found): Finding[] {
   // A hold explains everything else that is wrong, and the remedies for those symptoms do not apply.
   const hold = state.failures?.find(({ task }) => task === 'metadata-hold')
   if (hold !== undefined) return [onHold(hold)]
+  const symptoms = new DiskSymptoms(state)
   const found = [
-    ...missingBrokers(state),
+    ...missingBrokers(state, symptoms),
     ...unresponsiveBrokers(state),
     ...unreadableBrokers(state),
     ...leaderless(state),
     ...failedLogs(state),
     ...disks(state),
-    ...underReplicatedTopics(state),
-    ...failingTasks(state),
+    ...underReplicatedTopics(state, symptoms),
+    ...failingTasks({ ...state, failures: symptoms.causes }),
   ]
   return found.toSorted((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
 }
@@ -70,10 +75,10 @@ function onHold({ message, durationMs }: TaskFailure): Finding {
   }
 }
 
-function* missingBrokers({ topics, brokers, hosts = [] }: Found): Generator<Finding> {
+function* missingBrokers({ topics, brokers, hosts = [] }: Found, { unusable }: DiskSymptoms): Generator<Finding> {
   const alive = new Set(brokers.map(({ id }) => id))
   const wanted = new Set(topics.flatMap(({ partitions }) => partitions.flatMap(({ replicas }) => replicas)))
-  const missing = [...wanted].filter((id) => !alive.has(id)).toSorted((a, b) => a - b)
+  const missing = [...wanted].filter((id) => !alive.has(id) && !unusable.has(id)).toSorted((a, b) => a - b)
   if (missing.length === 0) return
   const broker = missing.join(', ')
   const problem: Finding = {
@@ -192,7 +197,7 @@ function* disks({ brokers }: Found): Generator<Finding> {
 }
 
 /** The problem is an error if its alert pages: when writes are rejected, or when a log has failed. */
-function* underReplicatedTopics({ topics, minimums }: Found): Generator<Finding> {
+function* underReplicatedTopics({ topics, minimums }: Found, symptoms: DiskSymptoms): Generator<Finding> {
   const failed = brokersWithOfflineLogs(topics)
   const found = affected(
     topics,
@@ -204,6 +209,7 @@ function* underReplicatedTopics({ topics, minimums }: Found): Generator<Finding>
   const underMinIsr = topics.flatMap(({ name, partitions }) =>
     partitions.filter((one) => one.leader >= 0 && isUnderMinIsr(one, minimums?.get(name) ?? 0)),
   ).length
+  if (underMinIsr === 0 && affected(topics, (one) => one.leader >= 0 && !symptoms.explain(one)).length === 0) return
   const offlineOn = failed.join(', ')
   const sentences = [
     found.length === 1
