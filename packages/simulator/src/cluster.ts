@@ -431,6 +431,11 @@ export class SimulatedCluster implements AsyncDisposable {
     this.#machineOf(id).syncMsMax = msMax
   }
 
+  /** Adds a time to each of the broker's subsequent fsyncs, also after a restart. */
+  delaySyncs(id: number, addedMs: (path: string) => number): void {
+    this.#machineOf(id).addedSyncMs = addedMs
+  }
+
   /**
    * Fills the broker's disk except for `spareBytes`, as another process might. Returns a function that frees the space, or null if the disk
    * is already full.

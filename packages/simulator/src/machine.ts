@@ -102,6 +102,8 @@ export class Machine {
   readonly logger = new MemoryLogger()
   disk: MemoryDisk
   syncMsMax = SYNC_MS_MAX
+  /** The time that is added to the fsync of a path. */
+  addedSyncMs: (path: string) => number = () => 0
   /** The skew of the machine's wall clock. */
   wallOffsetMs = 0
   /** The version to run the next time that the broker starts on this machine. */
@@ -305,7 +307,8 @@ export class Machine {
     const name = `${this.id}, ${++this.#disks} of ${this.#seed}`
     const syncMs = this.#pace.syncMs(this.host)
     const delays = seededRandom(`syncs ${name}`)
-    const syncDelay = { timers: this.#time, delayMs: () => syncMs + delays.below(this.syncMsMax + 1) }
+    const delayMs = (path: string): number => syncMs + delays.below(this.syncMsMax + 1) + this.addedSyncMs(path)
+    const syncDelay = { timers: this.#time, delayMs }
     const clock: Clock = {
       wallMs: () => this.#time.wallMs() + this.wallOffsetMs,
       monotonicMs: () => this.#time.monotonicMs(),

@@ -3,9 +3,11 @@
  * string that occurs exactly once in its file; a test fails if an edit no longer applies. When you change such code, update the edit so
  * that it still introduces the same bug. Pure data.
  */
+// biome-ignore-all lint/style/noExcessiveLinesPerFile: this is a table of data
 import { BALANCER_BUGS } from './balancer-bugs.ts'
 import { BUCKET_BUGS } from './bucket-bugs.ts'
 import { CONSUMER_BUGS } from './consumer-bugs.ts'
+import { DISK_BUGS } from './disk-bugs.ts'
 import { DISKLESS_BUGS } from './diskless-bugs.ts'
 import { HISTORY_BUGS } from './history-bugs.ts'
 import { JOURNAL_BUGS } from './journal-bugs.ts'
@@ -1001,6 +1003,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...DISKLESS_BUGS,
   ...HISTORY_BUGS,
   ...STRAY_BUGS,
+  ...DISK_BUGS,
   ...JOURNAL_BUGS,
   ...SYNCFS_BUGS,
   ...KAFKAJS_BUGS,

@@ -3,6 +3,7 @@ import { BALANCER_SCENARIO } from '../balancer/balancer-scenario.ts'
 import { CLUSTER_SCENARIOS } from '../cluster-scenarios.ts'
 import { CONSUMER_SCENARIO } from '../consumers/consumer-scenario.ts'
 import { COPY_SCENARIO } from '../copy-scenario.ts'
+import { DISKS_SCENARIO } from '../disks/disks-scenario.ts'
 import { KILLS_SCENARIO } from '../kills-scenario.ts'
 import { LOG_SCENARIO } from '../log-scenario.ts'
 import { MISTAKES_SCENARIO } from '../mistakes/mistakes-scenario.ts'
@@ -29,6 +30,7 @@ export const SCENARIOS: readonly Scenario[] = [
   SLOW_READERS_SCENARIO,
   RESTORE_SCENARIO,
   STRAYS_SCENARIO,
+  DISKS_SCENARIO,
   MISTAKES_SCENARIO,
   TIME_OFF_SCENARIO,
   CONSUMER_SCENARIO,
