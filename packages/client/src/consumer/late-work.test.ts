@@ -143,12 +143,14 @@ for (const way of ['a loop', 'a handler', 'concurrent handlers']) {
 }
 
 for (const [what, expected] of [
-  ['seeks to the end', '0,1,2,2,3'],
-  ['has sought back for a backfill', '0,1,2,2,3'],
+  ['seeks to the end', '0,1,2,3'],
+  ['has sought back for a backfill', '0,1,2,3'],
   ['seeks to the end until it has stored an offset', '0,1,2,3'],
   ['commits now and then', '0,1,2,2,3'],
   ['commits now and then, and discards in onRevoked', '0,1,2,1,2,3'],
-  ['always seeks to the beginning', '0,1,2,2,3'],
+  ['always seeks to the beginning', '0,1,2,3'],
+  ['always seeks to 0', '0,1,2,2,3'],
+  ['returns early', '0,1,2,3'],
   ['has resumed one partition', '0,1,2,2,3'],
   ['seeks once it has stored an offset', '0,1,2,3'],
   ['stores its offset and throws', '0,1,2,3'],
@@ -166,6 +168,7 @@ for (const [what, expected] of [
         ...(what !== 'has resumed one partition' && { autoCommit: false }),
         ...(what.includes('discards') && { onRevoked: () => {} }),
         async onAssigned(some) {
+          if (what.includes('to 0')) await consumer.seek(0, some)
           if (what.includes('beginning')) await consumer.seek('beginning', some)
           if (what.includes('the end')) await consumer.seek('end', some)
           if (what.includes('stores') || (what.includes('stored') && offsets.length > 0))
@@ -178,15 +181,18 @@ for (const [what, expected] of [
       await (what.includes('backfill') ? consumer.seek(0) : fill())
       const stop = new AbortController()
       const handle = async ({ offset }: { offset: number }, { signal, commit }: HandlerContext): Promise<void> => {
-        if (offsets.push(offset) === 3) stop.abort()
+        if (offset === 2) stop.abort()
+        if (what === 'returns early') await time.sleep(10)
+        if (signal.aborted) return
+        offsets.push(offset)
         if (offset === 0 && what.includes('commits')) await commit()
         await time.sleep(10, what.includes('throws') ? { signal } : {})
       }
       await assert.rejects(consumer.forEach(handle, { signal: stop.signal }))
       void consumer.forEach(handle)
       await time.sleep(2000)
-      if (what.includes('beginning'))
-        t.todo('Calling forEach again after it has aborted a handler can repeat records, or fail a transaction')
+      if (what === 'always seeks to 0' || what === 'returns early')
+        t.todo('Calling forEach again after it has aborted a handler can skip or repeat records')
       assert.equal(`${offsets}`, expected)
     }))
 }

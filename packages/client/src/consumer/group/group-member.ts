@@ -85,6 +85,8 @@ export class GroupMember implements CallHost {
   #endReason: Error | null = null
   /** Whether a reader has received the member's fatal error. */
   #hasReportedError = false
+  /** Whether a handler has committed its own record. */
+  #commitsInHandlers = false
 
   /** Creates the member and starts joining the group. */
   constructor({ client, coordinator, options, protocol, atStart, blockingRecords }: GroupMemberOptions) {
@@ -124,7 +126,7 @@ export class GroupMember implements CallHost {
       batchRecordsMax: options.batchRecordsMax ?? Number.POSITIVE_INFINITY,
       blockingRecords,
       onError: (error) => void this.#end(error),
-      announce: (owned) => (options.onAssigned === undefined ? null : this.#reassign(owned)),
+      announce: (owned) => this.#beforeRepeat(owned),
     })
     const { deliveries } = this
     this.#commits = new OffsetCommits({ client, coordinator, identity })
@@ -208,17 +210,20 @@ export class GroupMember implements CallHost {
     if (offsets !== undefined) return await this.#commitGiven(offsets)
     this.deliveries.needsCallers = true
     const calls = this.deliveries.callsToCommit({ isInCallback: this.#callbacks.isInside })
+    this.#commitsInHandlers ||= calls.length > 0
     for (const call of calls) if (!call.isKeyed) call.markProcessed()
     for (const { progress } of this.partitions.all) progress.confirmYielded()
     await this.#commitTracked(this.partitions.uncommitted(), 'processed')
   }
 
   async commitCall({ delivery: { owned } }: HandlerCall): Promise<void> {
+    this.#commitsInHandlers = true
     if (!this.partitions.has(owned)) throw lostError(this.#options.group, owned)
     await this.#commitTracked(this.partitions.uncommitted([owned]), 'processed')
   }
 
   async sendOffsetsOfCall(call: HandlerCall, sending: SendOffsets): Promise<PendingCommit> {
+    this.#commitsInHandlers = true
     return await this.transactionOffsets.ofCall(call, sending)
   }
 
@@ -320,8 +325,9 @@ export class GroupMember implements CallHost {
     for (const owned of added) {
       const to = owned.latestSeek?.to
       owned.hasOwnOffset = typeof to === 'number'
+      owned.isReplayed = to === 'beginning'
       // In a kept partition, the group's offset, `from`, or a seek to the end or to a time could skip records.
-      const offset = owned.hasOwnOffset || to === 'beginning' ? null : kept?.restartOffset({ mayBeDiscarded })
+      const offset = owned.hasOwnOffset || owned.isReplayed ? null : kept?.restartOffset({ mayBeDiscarded })
       if (offset != null) void this.partitions.seek([owned], offset)
     }
     // Lost work may store its offset after the callback has read it. The callback cannot wait for that work, which may await `ready`.
@@ -330,6 +336,17 @@ export class GroupMember implements CallHost {
       if (owned?.hasOwnOffset === true && added.includes(owned)) owned.lostWork = delivery
     }
     void this.partitions.begin(added)
+  }
+
+  /**
+   * Called before abandoned work is delivered again. An application that owns its position, and says neither by an offset nor by its handlers'
+   * commits what is finished, continues after the handlers that returned when `forEach` stopped. It may still hold their output.
+   */
+  #beforeRepeat(owned: OwnedPartition): Promise<void> | null {
+    const { autoCommit, onAssigned } = this.#options
+    const ownsPosition = owned.isReplayed || (autoCommit === false && !owned.hasOwnOffset && !this.#commitsInHandlers)
+    if (ownsPosition && owned.progress.confirmReturned()) return null
+    return onAssigned === undefined ? null : this.#reassign(owned)
   }
 
   /**

@@ -27,6 +27,8 @@ export class OwnedPartition implements GroupPartition {
   latestSeek: { readonly to: SeekTarget } | null = null
   /** Whether `onAssigned` has sought to an offset. */
   hasOwnOffset = false
+  /** Whether `onAssigned` has sought to the beginning. */
+  isReplayed = false
   /** Whether the next delivery repeats abandoned work, which the application may have finished. */
   isGoingBack = false
   /** A delivery from before the partition was lost, which was still in progress when `onAssigned` chose the position. */

@@ -236,11 +236,13 @@ export class PartitionProgress {
     this.#returned = { offset, leaderEpoch }
   }
 
-  /** Marks the returned work as processed. */
-  confirmReturned(): void {
-    this.#doneOffset = this.#returned?.offset ?? this.#doneOffset
-    this.#leaderEpoch = this.#returned?.leaderEpoch ?? this.#leaderEpoch
+  /** Marks the returned work as processed. Returns whether there was any. */
+  confirmReturned(): boolean {
+    if (this.#returned === null) return false
+    this.#doneOffset = this.#returned.offset
+    this.#leaderEpoch = this.#returned.leaderEpoch
     this.#returned = null
+    return true
   }
 
   /** Leaves the returned work unprocessed. Returns whether there was any that the application has not committed meanwhile. */
