@@ -1,7 +1,7 @@
 /** The clusters under test: three Ottla or Apache Kafka brokers, whose processes are killed, restarted and paused. */
-import { mkdirSync } from 'node:fs'
-import { ApacheKafka } from '../../support/apache-kafka.ts'
+
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { KafkaCluster, type Settings } from '../../support/kafka-cluster.ts'
 
 export interface FaultyCluster extends AsyncDisposable {
   readonly bootstrap: string
@@ -20,14 +20,12 @@ export type ClusterKind = 'ottla' | 'kafka'
 
 const IDS = [1, 2, 3]
 
-type Settings = Readonly<Record<string, string>>
-
 /** Each function starts a cluster with the given broker settings. */
 export const CLUSTERS: Readonly<
   Record<ClusterKind, (directory: string, settings?: Settings) => Promise<FaultyCluster>>
 > = {
   ottla: startOttla,
-  kafka: startKafka,
+  kafka: (_directory, settings) => startKafka(settings),
 }
 
 /** Starts an Ottla cluster, whose supervisor restarts brokers that exit. */
@@ -68,44 +66,28 @@ const KAFKA_SETTINGS = {
   'offsets.topic.num.partitions': '3',
   'group.initial.rebalance.delay.ms': '0',
 }
-/** These JVM flags disable the C2 compiler, which takes most of the CPU time at startup. */
-const KAFKA_JVM = ['-Xmx512M', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1']
 
-/** The first broker is also the only controller, so it is paused but never killed. A restarted broker gets a new port. */
-async function startKafka(directory: string, more: Settings = {}): Promise<FaultyCluster> {
-  const brokers = new Map<number, ApacheKafka>()
-  let controller: { id: number; port: number } | undefined
-  const start = async (id: number): Promise<void> => {
-    const own = `${directory}/${id}`
-    mkdirSync(own, { recursive: true })
-    const settings = { ...KAFKA_SETTINGS, ...more, 'node.id': `${id}` }
-    const joins = id === controller?.id ? undefined : controller
-    brokers.set(id, await ApacheKafka.start({ directory: own, settings, jvm: KAFKA_JVM, controller: joins }))
-    controller ??= { id, port: brokers.get(id)!.controllerPort }
+/** The first broker is also the only controller, so it is paused but never killed. */
+async function startKafka(more: Settings = {}): Promise<FaultyCluster> {
+  const cluster = await KafkaCluster.start({ brokers: IDS.length, settings: () => ({ ...KAFKA_SETTINGS, ...more }) })
+  let restarting: Promise<void> | null = null
+  const killAndRestart = async (id: number): Promise<void> => {
+    await cluster.broker(id).kill()
+    await cluster.restart(id)
+    restarting = null
   }
-  for (const id of IDS) await start(id)
-  /** The pending startups, by broker id. */
-  const starting = new Map<number, Promise<void>>()
   return {
-    bootstrap: [...brokers.values()].map(({ bootstrap }) => bootstrap).join(','),
+    bootstrap: cluster.bootstrap,
     brokerIds: IDS,
     mortalIds: IDS.slice(1),
     kill: async (id) => {
       // Skip the kill while another broker is starting, which can take minutes. With two brokers down, the cluster is unavailable.
-      if (starting.size > 0) return
-      const started = brokers
-        .get(id)!
-        .kill()
-        .then(async () => await start(id))
-      starting.set(
-        id,
-        started.finally(() => starting.delete(id)),
-      )
+      restarting ??= killAndRestart(id)
     },
-    signal: (id, name) => brokers.get(id)!.signal(name),
+    signal: (id, name) => cluster.broker(id).signal(name),
     [Symbol.asyncDispose]: async () => {
-      await Promise.allSettled(starting.values())
-      for (const broker of brokers.values()) await broker.kill()
+      await Promise.allSettled([restarting])
+      await cluster[Symbol.asyncDispose]()
     },
   }
 }

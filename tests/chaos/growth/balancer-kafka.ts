@@ -4,16 +4,13 @@
  *
  * npm run interop -- balancer-kafka
  */
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { findThrottle, readCluster } from '@ottla/balance'
 import { systemTimers } from '@ottla/base/time'
 import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { ApacheKafka, TOOL_JVM } from '../../support/apache-kafka.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { KafkaCluster } from '../../support/kafka-cluster.ts'
 import { OTTLA } from '../../support/processes.ts'
 
 const PARTITIONS = 18
@@ -24,21 +21,7 @@ const ROUNDS_MAX = 600
 const { signal } = new AbortController()
 
 await using stack = new AsyncDisposableStack()
-const root = stack.adopt(mkdtempSync(join(tmpdir(), 'ottla-balancer-')), (path) => rmSync(path, { recursive: true }))
-async function start(id: number, controller?: { id: number; port: number }): Promise<ApacheKafka> {
-  const directory = join(root, `${id}`)
-  mkdirSync(directory)
-  return stack.use(
-    await ApacheKafka.start({
-      directory,
-      controller,
-      jvm: [...TOOL_JVM, '-Xmx512M'],
-      settings: { 'node.id': `${id}` },
-    }),
-  )
-}
-const { bootstrap, controllerPort } = await start(1)
-await Promise.all([2, 3].map((id) => start(id, { id: 1, port: controllerPort })))
+const { bootstrap } = stack.use(await KafkaCluster.start({ brokers: 3 }))
 const client = stack.use(await openClient({ bootstrap }))
 const assignments = Array.from({ length: PARTITIONS }, (_, i) => (i % 2 === 0 ? [1, 2] : [2, 1]))
 await createTopics(client, [{ name: 'orders', assignments }])

@@ -6,8 +6,7 @@
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
-import { ApacheKafka } from '../../support/apache-kafka.ts'
-import { TempDirectory } from '../../support/temp-directory.ts'
+import { KafkaCluster } from '../../support/kafka-cluster.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { STEADY_KINDS, SteadyClient } from './steady-client.ts'
 import { longestGapMs } from './tally.ts'
@@ -19,9 +18,9 @@ const FLOWING_MS = 1_000
 const LEADER = 2
 
 await using stack = new AsyncDisposableStack()
-const first = await start(1, null)
-const brokers = [first, await start(LEADER, first.controllerPort), await start(3, first.controllerPort)]
-const bootstrap = brokers.map((broker) => broker.bootstrap).join(',')
+const settings = () => ({ 'offsets.topic.replication.factor': '3' })
+const cluster = stack.use(await KafkaCluster.start({ brokers: 3, settings }))
+const { bootstrap } = cluster
 const client = stack.use(await openClient({ bootstrap }))
 const clients: SteadyClient[] = []
 for (const kind of STEADY_KINDS) {
@@ -32,21 +31,14 @@ for (const kind of STEADY_KINDS) {
 }
 await flowing()
 const fromMs = systemClock.wallMs()
-brokers[1]!.signal('SIGSTOP')
+cluster.broker(LEADER).signal('SIGSTOP')
 await systemTimers.sleep(PAUSE_MS)
-brokers[1]!.signal('SIGCONT')
+cluster.broker(LEADER).signal('SIGCONT')
 await flowing()
 const untilMs = systemClock.wallMs()
 for (const { kind, acked } of clients) {
   const times = acked.map(({ atMs }) => atMs)
   process.stdout.write(`${kind.name}: ${longestGapMs(times, { fromMs, untilMs })} ms without an acknowledgement\n`)
-}
-
-async function start(id: number, controllerPort: number | null): Promise<ApacheKafka> {
-  const { path } = stack.use(new TempDirectory(`kafka-${id}`))
-  const settings = { 'node.id': String(id), 'offsets.topic.replication.factor': '3' }
-  const ofOther = controllerPort === null ? {} : { controller: { id: 1, port: controllerPort } }
-  return stack.use(await ApacheKafka.start({ directory: path, settings, ...ofOther }))
 }
 
 async function flowing(): Promise<void> {

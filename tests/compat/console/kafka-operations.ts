@@ -3,9 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { serveStandalone } from '@ottla/server/standalone'
-import { ApacheKafka } from '../../support/apache-kafka.ts'
-import { TempDirectory } from '../../support/temp-directory.ts'
-import { QUICK_JVM } from '../foreign/toolchains.ts'
+import { KafkaCluster } from '../../support/kafka-cluster.ts'
 import { moveTasks } from './move-tasks.ts'
 import { createSchemasTopic, OPERATED_SETTINGS, type OperatedCluster } from './operated-cluster.ts'
 import { schemaTasks } from './schema-tasks.ts'
@@ -16,13 +14,8 @@ describe('the console on two brokers of Apache Kafka, with a registry', () => {
   let cluster: OperatedCluster
 
   before(async () => {
-    const start = async (id: number, controller?: { id: number; port: number }): Promise<ApacheKafka> => {
-      const directory = stack.use(new TempDirectory('console-kafka')).path
-      const own = { settings: { ...OPERATED_SETTINGS, 'node.id': String(id) }, jvm: [...QUICK_JVM, '-Xmx512M'] }
-      return stack.use(await ApacheKafka.start({ ...own, directory, controller, moreListener: 'LOGIN' }))
-    }
-    const first = await start(1)
-    await start(2, { id: 1, port: first.controllerPort })
+    const brokers = { brokers: 2, settings: () => OPERATED_SETTINGS, moreListener: 'LOGIN' }
+    const first = stack.use(await KafkaCluster.start(brokers)).broker(1)
     const [plaintext, login] = [first.bootstrap, `${first.host}:${first.morePort}`]
     const serve = async (name: string, bootstrap: string, mechanisms: 'SCRAM-SHA-256'[]): Promise<string> => {
       const options = { host: '127.0.0.1', port: 0, settings: {}, logger: new MemoryLogger() }

@@ -18,8 +18,9 @@ import { BROKER_IDS, SecurityFixture } from '../../chaos/secured/security-fixtur
 import { untilIsr } from '../../support/broker-cluster.ts'
 import { CertificateAuthority } from '../../support/certificates.ts'
 import { manualBlocks } from '../../support/manual-blocks.ts'
+import { writeKeyStore } from '../../support/secured-broker.ts'
 import { waitUntil } from '../../support/wait-until.ts'
-import { SecuredKafka } from './secured-kafka.ts'
+import { startSecuredKafka } from './secured-kafka.ts'
 
 const MIGRATIONS = Number(process.argv[2] ?? 10)
 const IDLE_MS = 6000
@@ -79,14 +80,20 @@ class Shop {
 const idle = { 'connections.max.idle.ms': String(IDLE_MS) }
 using ca = await CertificateAuthority.make()
 using shell = new OperatorShell(ca)
-await using kafka = await SecuredKafka.make(ca)
-await kafka.start({ ...idle, 'allow.everyone.if.no.acl.found': 'true' })
+const keyStore = writeKeyStore(shell.directory, 'kafka', await ca.certify('kafka'))
+/** Kafka's brokers lose this setting when they restart. */
+let isOpenWithoutAcls = true
+await using kafka = await startSecuredKafka(keyStore, () => ({
+  ...idle,
+  'allow.everyone.if.no.acl.found': `${isOpenWithoutAcls}`,
+}))
+isOpenWithoutAcls = false
 const replication = ['default.replication.factor=3', 'min.insync.replicas=2']
 const settings = [`connections.max.idle.ms=${IDLE_MS}`, 'offsets.topic.num.partitions=3', ...replication]
 await using ottla = await SecurityFixture.start(ca, [ca], { settings })
-await using there = await openClient({ bootstrap: kafka.plaintext })
+await using there = await openClient({ bootstrap: kafka.bootstrap })
 await using here = await ottla.openClient([ca])
-const OLD = `-b ${kafka.bootstrap} --command-config old.properties`
+const OLD = `-b ${kafka.moreBootstrap} --command-config old.properties`
 let sequence = 0
 
 await prepare()
@@ -101,7 +108,7 @@ console.log(
 /** Runs the page's first code block that contains the text. Only the addresses are replaced. */
 async function follow(text: string, flags = ''): Promise<string> {
   const { code } = manualBlocks().find(({ page, code }) => page === 'docs/operate/migration.md' && code.includes(text))!
-  const script = code.replaceAll('kafka1:9092', kafka.bootstrap).replaceAll('new:9092', ottla.bootstrap)
+  const script = code.replaceAll('kafka1:9092', kafka.moreBootstrap).replaceAll('new:9092', ottla.bootstrap)
   const output = await shell.succeed(`${script.trimEnd()} ${flags}`)
   console.log(`$ ${text} ${flags}\n${output}`)
   return output
@@ -117,7 +124,7 @@ async function prepare(): Promise<void> {
   }
   await createInSource('orders', 'payments')
   await waitUntil('the users', async () => (await shell.run(`ottla topic list ${OLD}`)).exitCode === 0, POLL)
-  await assert.rejects(shell.succeed(`ottla topic list -b ${kafka.bootstrap}`), /The port requires TLS/)
+  await assert.rejects(shell.succeed(`ottla topic list -b ${kafka.moreBootstrap}`), /The port requires TLS/)
 }
 
 async function createInSource(...names: string[]): Promise<void> {
@@ -127,7 +134,7 @@ async function createInSource(...names: string[]): Promise<void> {
 
 /** Checks the page's commands for a source that allows everyone, and that its warning about step 2 is true. */
 async function grantPermissions(): Promise<void> {
-  const produce = `echo a | ottla produce orders -b ${kafka.bootstrap} --command-config legacy.properties`
+  const produce = `echo a | ottla produce orders -b ${kafka.moreBootstrap} --command-config legacy.properties`
   await shell.succeed(`
     ottla acl add User:shop --allow all --topic payments --group billing ${OLD}
     ottla group reset-offsets billing --topic payments --to earliest --execute ${OLD}
@@ -145,7 +152,7 @@ async function grantPermissions(): Promise<void> {
 async function migrate(round: number): Promise<number> {
   const topic = `shop-${round}`
   await createInSource(topic)
-  const before = new Shop(kafka.bootstrap, topic)
+  const before = new Shop(kafka.moreBootstrap, topic)
   await follow('link create')
   await follow('user set')
   const isCopying = async () => new RegExp(`^${topic} +3 +copying`, 'm').test(await follow('link describe'))
@@ -173,12 +180,10 @@ async function migrate(round: number): Promise<number> {
 }
 
 async function restartBrokers(side: 'kafka' | 'ottla', topic: string): Promise<void> {
+  const brokers = side === 'kafka' ? kafka : ottla.brokers
   for (const id of BROKER_IDS) {
-    if (side === 'kafka') await kafka.restart(id, idle)
-    else {
-      await ottla.brokers.broker(id).stop()
-      await ottla.brokers.restart(id)
-    }
+    await brokers.broker(id).stop()
+    await brokers.restart(id)
     await untilIsr(side === 'kafka' ? there : here, topic, BROKER_IDS, POLL.timeoutMs)
   }
 }

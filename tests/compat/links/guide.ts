@@ -18,10 +18,11 @@ import { SecurityFixture } from '../../chaos/secured/security-fixture.ts'
 import { CertificateAuthority } from '../../support/certificates.ts'
 import { Child } from '../../support/child.ts'
 import { REPOSITORY } from '../../support/processes.ts'
+import { writeKeyStore } from '../../support/secured-broker.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { jvmProgram } from '../foreign/toolchains.ts'
-import { SecuredKafka } from './secured-kafka.ts'
+import { startSecuredKafka } from './secured-kafka.ts'
 
 const ORDERS = 200
 const CUSTOMERS = 7
@@ -37,16 +38,15 @@ const shop = await jvmProgram('Shop', [])
 using ca = await CertificateAuthority.make()
 using shell = new OperatorShell(ca)
 const { directory } = shell
-await using kafka = await SecuredKafka.make(ca)
+await using kafka = await startSecuredKafka(writeKeyStore(directory, 'kafka', await ca.certify('kafka')))
 const settings = ['offsets.topic.num.partitions=3', 'transaction.state.log.num.partitions=3']
-await kafka.start()
 await using ottla = await SecurityFixture.start(ca, [ca], { settings })
 let [ordered, paid] = [0, 0]
 
 await prepare()
 await runShop(
-  kafka.bootstrap,
-  () => openClient({ bootstrap: kafka.plaintext }),
+  kafka.moreBootstrap,
+  () => openClient({ bootstrap: kafka.bootstrap }),
   async () => {
     for (const step of ['acl add', 'link create', 'user set', 'link describe']) await follow(step)
   },
@@ -65,15 +65,17 @@ await runShop(
   },
 )
 await follow('topic export')
-await kafka.shutDown()
+// The first broker is the controller, which the others need for their shutdown.
+for (const id of kafka.ids.toReversed()) await kafka.broker(id).stop()
 await follow(
   'KAFKA_LOG_DIR',
-  kafka.logDirectories.map((path) => ({ KAFKA_LOG_DIR: path })),
+  kafka.ids.map((id) => ({ KAFKA_LOG_DIR: kafka.dataDirectory(id) })),
 )
-await kafka.start()
+await Promise.all(kafka.ids.map((id) => kafka.restart(id)))
 await follow('reset-offsets')
 // The second run reads the leader epochs that the first run has committed.
-for (let start = 0; start < 2; start++) await runShop(kafka.bootstrap, () => openClient({ bootstrap: kafka.plaintext }))
+for (let start = 0; start < 2; start++)
+  await runShop(kafka.moreBootstrap, () => openClient({ bootstrap: kafka.bootstrap }))
 assert.deepEqual(blocks, [], 'All commands of the page were run')
 console.log(`Passed: ${paid} paid orders, each once`)
 
@@ -81,7 +83,7 @@ console.log(`Passed: ${paid} paid orders, each once`)
 async function follow(expected: string, environments: readonly Record<string, string>[] = [{}]): Promise<void> {
   const block = blocks.shift()!
   assert.ok(block.includes(expected), `The next code block of the page must contain "${expected}": ${block}`)
-  const script = block.replaceAll('kafka1:9092', kafka.bootstrap).replaceAll('new:9092', ottla.bootstrap)
+  const script = block.replaceAll('kafka1:9092', kafka.moreBootstrap).replaceAll('new:9092', ottla.bootstrap)
   for (const environment of environments) {
     console.log(`$ ${block.trim()}\n${await shell.succeed(script, environment)}`)
   }
@@ -93,7 +95,7 @@ async function prepare(): Promise<void> {
   for (const [file, user] of Object.entries({ old: ADMIN.username, new: ADMIN.username, link: 'link', shop: 'shop' })) {
     shell.writeLogin(file, { username: user, password: USERS[user]! })
   }
-  await using client = await openClient({ bootstrap: kafka.plaintext })
+  await using client = await openClient({ bootstrap: kafka.bootstrap })
   for (const [user, password] of Object.entries(USERS)) {
     await setUserCredential(client, { user, password, mechanism: MECHANISM })
   }

@@ -9,7 +9,7 @@ import { reservePort } from '../../support/ports.ts'
 import { OTTLA } from '../../support/processes.ts'
 import { writeKeyStore } from '../../support/secured-broker.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
-import { SecuredKafka, securedSettings } from '../links/secured-kafka.ts'
+import { securedSettings, startSecuredKafka } from '../links/secured-kafka.ts'
 
 export interface Node {
   readonly plaintextPort: number
@@ -50,15 +50,17 @@ const directoriesOf = (data: string): string[] => [data, `${data}-second`]
 
 export async function startKafka(ca: CertificateAuthority): Promise<Cluster> {
   await using stack = new AsyncDisposableStack()
-  const kafka = stack.use(await SecuredKafka.make(ca))
-  await kafka.start((data) => ({ ...SETTINGS, 'log.dirs': directoriesOf(data).join() }))
-  const nodes = kafka.brokers.map((broker) => ({
+  const keyStore = writeKeyStore(stack.use(new TempDirectory('tools-kafka')), 'kafka', await ca.certify(BROKER_NAME))
+  const settings = (data: string) => ({ ...SETTINGS, 'log.dirs': directoriesOf(data).join() })
+  const kafka = stack.use(await startSecuredKafka(keyStore, settings))
+  const brokers = kafka.ids.map((id) => kafka.broker(id))
+  const nodes = brokers.map((broker) => ({
     plaintextPort: broker.port,
     securedPort: broker.morePort,
     directories: directoriesOf(broker.dataDirectory),
     stop: () => broker.stop(),
   }))
-  return Object.assign(stack.move(), { name: 'Kafka' as const, keyStore: kafka.keyStore, nodes })
+  return Object.assign(stack.move(), { name: 'Kafka' as const, keyStore, nodes })
 }
 
 export async function startOttla(ca: CertificateAuthority): Promise<Cluster> {
