@@ -5,6 +5,8 @@
  *
  * npm run interop -- growth [--megabytes 120] [--throttle 8MB]
  */
+
+import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
 import { type BrokerLoad, type Move, planBalance, readCluster } from '@ottla/balance'
 import { systemClock } from '@ottla/base/time'
@@ -13,9 +15,10 @@ import { type Client, openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { BrokerCluster } from '../../support/broker-cluster.ts'
-import { Child } from '../../support/child.ts'
 import { needs } from '../../support/debian.ts'
-import { OTTLA, PYTHON, succeed } from '../../support/processes.ts'
+import { OTTLA, succeed } from '../../support/processes.ts'
+import { waitUntil } from '../../support/wait-until.ts'
+import { type Seen, STEADY_KINDS, SteadyClient } from '../hosts/steady-client.ts'
 import { SpreadLoad } from './spread-load.ts'
 
 const { values } = parseArgs({
@@ -24,41 +27,23 @@ const { values } = parseArgs({
 const PARTITIONS = 24
 const FILL_RECORD_BYTES = 100_000
 const EVEN = 0.1
-const FOREIGN_RECORD_BYTES = 200
-const FOREIGN_PER_SECOND = 300
 const MEGABYTE = 1_000_000
-/** A load process that has not been stopped is killed after this timeout. */
+/** A command that moves replicas is killed after this timeout. */
 const RUN_MS_MAX = 600_000
 
 function print(text: string): void {
   process.stdout.write(`${text}\n`)
 }
 
-/** Runs librdkafka in its own process until stopped. */
-class ForeignLoad implements AsyncDisposable {
-  readonly #child: Child
-
-  constructor(bootstrap: string, topic: string) {
-    const script = new URL('librdkafka_load.py', import.meta.url).pathname
-    const args = [bootstrap, topic, PARTITIONS, FOREIGN_RECORD_BYTES, FOREIGN_PER_SECOND].map(String)
-    this.#child = new Child([PYTHON, script, ...args], { stdin: 'pipe', stderr: 'inherit', timeoutMs: RUN_MS_MAX })
-  }
-
-  /** Returns the client's final report. Rejects if the client received an error or did not consume every acknowledged record. */
-  async stop(): Promise<string> {
-    this.#child.endInput()
-    const { exitCode } = await this.#child.exited
-    if (exitCode !== 0) throw new Error(`librdkafka exited with code ${exitCode}`)
-    const lastLine = this.#child.output.trim().split('\n').at(-1)!
-    const { errors, same } = JSON.parse(lastLine) as { errors: string[]; same: boolean }
-    if (errors.length > 0 || !same) throw new Error(`librdkafka reported an error: ${lastLine}`)
-    return lastLine
-  }
-
-  /** Kills the process if it is still running. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#child.kill()
-  }
+/** Rejects if the client received an error, or does not consume exactly the acknowledged records. */
+async function finish(client: SteadyClient): Promise<void> {
+  const { acked, read, failures } = client
+  await client.finish()
+  assert.deepEqual(failures, [])
+  await waitUntil('the acknowledged records to be consumed', () => read.length >= acked.length)
+  const byPartition = (records: readonly Seen[]) =>
+    records.toSorted((a, b) => a.partition - b.partition).map(({ partition, number }) => [partition, number])
+  assert.deepEqual(byPartition(read), byPartition(acked))
 }
 
 async function fill(client: Client, topic: string): Promise<void> {
@@ -132,7 +117,8 @@ for (const { error } of await createTopics(client, topics)) if (error !== null) 
 await fill(client, 'filled')
 print(`Two brokers with ${values.megabytes} MB, throttle ${values.throttle}`)
 await using ours = new SpreadLoad(client, { topic: 'ours', partitions: PARTITIONS, recordBytes: 200 })
-await using foreign = new ForeignLoad(bootstrap, 'foreign')
+const librdkafka = STEADY_KINDS.find(({ name }) => name === 'librdkafka')!
+await using foreign = new SteadyClient(librdkafka, { bootstrap, topic: 'foreign', partitions: PARTITIONS })
 await ours.more(5)
 await cluster.add(3)
 await cluster.add(4)
@@ -148,4 +134,5 @@ const count = ours.acknowledged.flat().length
 if (JSON.stringify(ours.read) !== JSON.stringify(ours.acknowledged))
   throw new Error('Ottla’s consumer did not receive all acknowledged records')
 print(`Our client: ${count} records acknowledged and read, in order, no error`)
-print(`librdkafka: ${await foreign.stop()}`)
+await finish(foreign)
+print(`librdkafka: ${foreign.acked.length} records acknowledged and read, in order, no error`)
