@@ -177,6 +177,15 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['etcd or PostgreSQL'],
   },
   {
+    name: 'events',
+    path: 'compat/events/run.ts',
+    usage: '[EVENT…] [--client NAME]… [--on ottla|kafka|release] [--runs 1] [--record]',
+    summary: 'Runs eight clients through ordinary events, and fails on harm that Kafka or the last release does not do',
+    needs: ['etcd', 'gcc', 'Go', KAFKA, LIBRDKAFKA, 'python3-kafka', VENV],
+    duration: '5 to 10 min',
+    isNightly: true,
+  },
+  {
     name: 'faults',
     path: 'chaos/faults/run.ts',
     usage: '[ottla|kafka] [--minutes 10] [--seed N]',
@@ -399,15 +408,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [KAFKA],
   },
   {
-    name: 'planned',
-    path: 'chaos/planned/run.ts',
-    usage: '[ottla|kafka] [OPERATION…]',
-    summary: 'Counts the duplicates, losses and errors that planned operations cause for producers without idempotence',
-    needs: ['etcd', 'openssl', LIBRDKAFKA, `${KAFKA} for kafka`],
-    duration: '2 to 3 min',
-    isNightly: true,
-  },
-  {
     name: 'protoc',
     path: 'compat/schemas/protoc.ts',
     usage: '[--count 2000] [--seed TEXT] [--show] [IMPORT_ROOT…]',
@@ -528,7 +528,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'stops',
-    path: 'chaos/planned/stops.ts',
+    path: 'chaos/stops.ts',
     usage: '[--stops 300] [--seed TEXT]',
     summary:
       'Stops whole clusters during startup, when idle and under load, and checks that each process exits cleanly',

@@ -79,7 +79,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       files: [
         'packages/bench/src/**/*',
         'scripts/*',
-        ...within('tests/compat', 'authorizer/authorizer', 'foreign/result-line'),
+        ...within('tests/compat', 'authorizer/authorizer', 'events/recording', 'events/verdict', 'foreign/result-line'),
         ...within('tests/chaos', 'faults/ledger', 'growth/snapshot', 'hosts/tally'),
         'tests/chaos/hosts/verdict',
         ...within('tests/compat', 'oracle/compare', 'oracle/normalise', 'oracle/version-coverage'),
@@ -292,6 +292,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
   ],
   // Besides these files, this tier repeats the files of other tiers that have more seeds or inputs for a long run.
   long: [
+    { files: ['tests/compat/events/events'], cores: 2 },
     { files: ['tests/chaos/upgrade/after-crash'], cores: 0.7 },
     { files: ['tests/chaos/upgrade/rolling-restart', 'tests/compat/kafka-rolling-restart'] },
     { files: ['tests/chaos/upgrade/hosts', 'tests/chaos/upgrade/powers'] },

@@ -38,6 +38,7 @@ const TOOLS = {
     package: 'python3-jsonschema python3-yaml',
     works: () => ends(PYTHON, ['-c', 'import jsonschema, yaml']),
   },
+  'python3-kafka': { package: 'python3-kafka', works: () => ends(PYTHON, ['-c', 'import kafka']) },
   'python3-pytest': { package: 'python3-pytest', works: () => ends(PYTHON, ['-c', 'import pytest']) },
   /** An installed strace may still not work: a container may forbid tracing. */
   strace: { package: 'strace', works: () => ends('strace', ['-o', '/dev/null', 'true']) },

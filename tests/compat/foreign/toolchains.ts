@@ -4,7 +4,7 @@
  */
 import { cpSync, existsSync, mkdirSync, renameSync } from 'node:fs'
 import { homedir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { KAFKA_VERSION, kafkaJars } from '../../support/apache-kafka.ts'
 import { REPOSITORY, type RunOptions, run } from '../../support/processes.ts'
 import { SkipError } from '../../support/run-parts.ts'
@@ -21,8 +21,9 @@ export const QUICK_JVM: readonly string[] = ['-XX:TieredStopAtLevel=1', '-XX:+Us
 /** The command line of a program, without its arguments. */
 export type Command = readonly [program: string, ...args: string[]]
 
-export async function goProgram(folder: string, steps: Step[]): Promise<Command> {
-  const place = copied(folder)
+/** Builds the package in the root of a Go module, or in a subfolder. */
+export async function goProgram(folder: string, steps: Step[], subfolder = '.'): Promise<Command> {
+  const place = join(copied(folder), subfolder)
   await build(['go', 'build', '-o', 'program', '.'], place, steps)
   return [join(place, 'program')]
 }
@@ -34,13 +35,13 @@ export async function rustProgram(folder: string, name: string, steps: Step[]): 
   return [join(place, 'target', 'release', name)]
 }
 
-/** All Python programs share one virtual environment. */
+/** All Python programs share one virtual environment. `file` is absolute, or relative to `python/`. */
 export async function pythonProgram(file: string, steps: Step[]): Promise<Command> {
   const place = copied('python')
   const python = join(place, 'venv', 'bin', 'python')
   if (!existsSync(python)) await build(['python3', '-m', 'venv', 'venv'], place, steps)
   await build([python, '-m', 'pip', 'install', '--quiet', '-r', 'requirements.txt'], place, steps)
-  return [python, join(place, file)]
+  return [python, resolve(place, file)]
 }
 
 /** Java compiles a single-file program at launch. */
@@ -49,6 +50,14 @@ export async function javaProgram(path: string): Promise<Command> {
     throw new SkipError(`needs Apache Kafka's jars: ${error.message}`)
   })
   return ['java', '-cp', join(jars, '*'), join(SOURCES, path)]
+}
+
+/** Compiles a class of `java-clients/` in advance, for a program that is started often. */
+export async function compiledJavaProgram(className: string, steps: Step[]): Promise<Command> {
+  const place = copied('java-clients')
+  const jars = join(await kafkaJars(), '*')
+  await build(['javac', '-proc:none', '-cp', jars, '-d', 'classes', `${className}.java`], place, steps)
+  return ['java', ...QUICK_JVM, '-cp', `${join(place, 'classes')}:${jars}`, className]
 }
 
 /**

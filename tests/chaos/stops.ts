@@ -10,11 +10,11 @@ import { type Client, openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
-import { BrokerProcess } from '../../support/broker-process.ts'
-import { EtcdMember } from '../../support/etcd-process.ts'
-import { BUILT_OTTLA } from '../../support/processes.ts'
-import { TempDirectory } from '../../support/temp-directory.ts'
-import { waitUntil } from '../../support/wait-until.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
+import { EtcdMember } from '../support/etcd-process.ts'
+import { BUILT_OTTLA } from '../support/processes.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+import { waitUntil } from '../support/wait-until.ts'
 
 interface Layout {
   readonly brokers: number
