@@ -15,15 +15,21 @@ export function missCounter(
 ): (item: Item, hasRow: boolean) => void {
   const { name, loadsFirst } = sides
   const { graph, store, isVersioned } = table
-  if (!isVersioned && (loadsFirst !== undefined || sharesSource(graph, sides))) return () => {}
+  if (!isVersioned && loadsFirst !== undefined) return () => {}
+  const isOwnTable = !isVersioned && sharesSource(graph, sides)
   const inputs = inputsBefore(sides.table)
   const lookup = new TableLookup(scope, table)
   const options = { name, table: lookup, topics: inputs.map(({ reads }) => reads) }
   const mayTrail = isVersioned || inputs.some(({ isInternal }) => isInternal)
   const noteJoined = mayTrail ? countingLateRows(scope, { name, store }) : () => {}
+  // The record's own change of such a table has its time, and is no missed row.
+  if (isOwnTable) return ({ key, timestampMs }) => noteJoined({ key, timestampMs: timestampMs - 1 })
   if (!isVersioned) {
     const missed = new MissedRows(scope, { ...options, type: 'unread-row' })
-    return (item, hasRow) => (hasRow || !scope.hasBacklog(options.topics) ? noteJoined(item) : missed.add(item.key))
+    return (item, hasRow) => {
+      noteJoined(item)
+      if (!hasRow && scope.hasBacklog(options.topics)) missed.add(item.key)
+    }
   }
   // The versions of such a table begin when it was written, which can be long after the events.
   const lacksTime = extractsTime(graph, sides.stream) && !extractsTime(graph, sides.table)

@@ -11,7 +11,10 @@ import { fanOut, NOWHERE, relay, type Scope } from './operator.ts'
 const JOINED_KEYS_MAX = 20_000
 
 /** Returns the function that receives each record of the join `name`. */
-export function countingLateRows(scope: Scope, { name, store }: { name: string; store: string }): (item: Item) => void {
+export function countingLateRows(
+  scope: Scope,
+  { name, store }: { name: string; store: string },
+): (item: Pick<Item, 'key' | 'timestampMs'>) => void {
   const joinedMs = new BoundedMap<string, number>(JOINED_KEYS_MAX)
   const watcher = relay(NOWHERE, ({ key, timestampMs }) => {
     if (timestampMs <= (joinedMs.get(keyId(key)) ?? -1))

@@ -43,7 +43,7 @@ export function describeDropped({ type, source, count, behindMsMax, advice }: Dr
       )
     case 'late-row':
       return (
-        `${counted('change')} reached the table of "${source}" after a later record of the same key was joined, perhaps with an outdated row. ` +
+        `${counted('change')} reached the table of "${source}" after a later record of the same key was joined, perhaps with an outdated row or none. ` +
         'To wait for all changes that were written before a record, give the table a history, and set loadTableFirst: true on the join'
       )
     case 'past-history':

@@ -73,6 +73,32 @@ test('a slow source of a history delays only the records that are not live, and 
     )
   }))
 
+test('an old record does not delay a live one while the source of an unchanged history is slow', (t) =>
+  RuntimeFixture.run(async (fixture) => {
+    const { time } = fixture.broker
+    await createTopics(fixture.client, [{ name: RATES.name, partitions: 1 }])
+    const app = new StreamsApp({ id: 'app' })
+    const rates = app
+      .stream(RATES)
+      .filter(() => time.sleep(3000).then(() => false))
+      .keyBy(() => 'a')
+      .toTable('rates', { history: '1d' })
+    const joined: string[] = []
+    app
+      .stream(WORDS)
+      .leftJoin('rated', rates, { combine: String })
+      .forEach((text) => void joined.push(text))
+    await using _running = await app.start(fixture.options())
+    await using producer = new Producer(fixture.client)
+    await time.sleep(1000)
+    await producer.send(RATES.name, { value: 'no rate' })
+    await producer.send(WORDS.name, { key: 'a', value: 'old', timestampMs: 1 })
+    await producer.send(WORDS.name, { key: 'a', value: 'live' })
+    await time.sleep(1000)
+    t.todo('An old record delays the live records behind it in a join with a history')
+    assert.ok(joined.includes('live'))
+  }))
+
 test('a batch job ends with the totals of what it has dropped, and its remedies keep all records', () =>
   RuntimeFixture.run(async (fixture) => {
     await createTopics(fixture.client, [{ name: RATES.name, partitions: 2 }])

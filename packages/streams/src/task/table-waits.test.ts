@@ -206,6 +206,31 @@ test('a live record does not wait for a repartition, and the change that it has 
   }
 })
 
+test('a missed row is counted if it is deleted later, or comes from the topic of the stream', async () => {
+  const deleted = clusterOf({
+    define: (app) =>
+      app.stream(LEFT).join(
+        'j',
+        moved(app.stream(RIGHT))
+          .toTable('t')
+          .filter((row) => row !== 'a9'),
+        byKey,
+      ),
+    input: { l: 'a2', r: 'a1 a9' },
+  })
+  const shared = clusterOf({
+    define(app) {
+      const all = app.stream(LEFT)
+      return all.join('j', moved(all).toTable('t'), byKey)
+    },
+    input: { l: 'a1 a2' },
+  })
+  for (const cluster of [deleted, shared]) {
+    await cluster.settle()
+    assert.deepEqual([cluster.records(OUT.name).length, cluster.missedCount], [0, 1])
+  }
+})
+
 test('a record whose version has expired is counted, also after a restart', async () => {
   const cluster = clusterOf({
     define: (app) => app.stream(LEFT).join('j', app.table('t', RIGHT, HISTORY), byKey),
