@@ -10,6 +10,7 @@ import { UnsupportedVersionError } from '@ottla/client/errors'
 import { ACL_OPERATIONS, ProtocolError } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
+import type { Caller } from '@ottla/service'
 import type { RunCheck, Source } from './checks/check-types.ts'
 import { RegistryError, type RegistryErrorKind } from './errors.ts'
 import { SCHEMAS_TOPIC } from './store/topic.ts'
@@ -56,25 +57,35 @@ export class AuthorizerProbe {
   }
 }
 
+/**
+ * Returns the operations for which the caller also needs the ACL on `_schemas` with which it could do the same over Kafka's protocol. The
+ * ACLs of subjects may not have been written with the callers of the inter-broker listener in mind. Its users may still do what
+ * serializers do.
+ */
+export function confinedOperations({ isOnInterBroker, user }: Pick<Caller, 'isOnInterBroker' | 'user'>): Operation[] {
+  if (isOnInterBroker !== true) return []
+  return user === null ? ['describe', 'write', 'delete', 'alterConfigs'] : ['delete', 'alterConfigs']
+}
+
 /** The permissions of the caller of a request. */
 export class Permissions {
   readonly #probe: Pick<AuthorizerProbe, 'isEnforced'>
   readonly #client: () => Promise<Client>
-  readonly #isConfined: boolean
+  readonly #confined: readonly Operation[]
 
   constructor(
     probe: Pick<AuthorizerProbe, 'isEnforced'>,
     callerClient: () => Promise<Client>,
-    { isConfined = false } = {},
+    { confined = [] }: { readonly confined?: readonly Operation[] } = {},
   ) {
-    this.#isConfined = isConfined
+    this.#confined = confined
     this.#probe = probe
     this.#client = callerClient
   }
 
   /** Rejects with FORBIDDEN. Every caller may read the settings of a context. Changing them needs AlterConfigs on the cluster. */
   async require(operation: Operation, scope: string): Promise<void> {
-    await this.#confine(operation === 'describe' ? 'read' : 'write')
+    await this.#confine(operation)
     if (isContextScope(scope)) return operation === 'describe' ? undefined : await this.requireAdministrator()
     if ((await this.#permitted([scope], (client, names) => reported(client, { names, operation }))).length > 0) return
     // Write and Delete imply Describe, without which brokers report no operations. AlterConfigs does not.
@@ -103,7 +114,7 @@ export class Permissions {
 
   async requireAdministrator(): Promise<void> {
     if (!(await this.#probe.isEnforced())) return
-    await this.#confine('write')
+    await this.#confine('alterConfigs')
     const call = { api: DescribeCluster, request: { includeClusterAuthorizedOperations: true }, reads: true }
     // Brokers report no operations to a caller without Describe, which AlterConfigs does not imply.
     const { clusterAuthorizedOperations } = await adminRequest(await this.#client(), call, REQUEST)
@@ -130,16 +141,16 @@ export class Permissions {
 
   /** Returns the items whose subject the caller may read. */
   async readable<T extends string | { readonly subject: string }>(items: readonly T[]): Promise<T[]> {
-    await this.#confine('read')
+    await this.#confine('describe')
     return await this.#permitted(items, describable)
   }
 
-  /** A confined caller also needs the ACL with which it could do the same over Kafka's protocol. */
-  async #confine(operation: 'read' | 'write'): Promise<void> {
-    if (!this.#isConfined || !(await this.#probe.isEnforced())) return
+  async #confine(wanted: Operation): Promise<void> {
+    if (!this.#confined.includes(wanted) || !(await this.#probe.isEnforced())) return
+    const operation = wanted === 'describe' ? 'read' : 'write'
     if ((await reported(await this.#client(), { names: [SCHEMAS_TOPIC], operation })).length > 0) return
     const acl = `${operation === 'read' ? 'Read' : 'Write'} on the topic '${SCHEMAS_TOPIC}'`
-    throw forbidden('the inter-broker listener without authentication', `${acl}. Use another listener`)
+    throw forbidden('the inter-broker listener', `${acl}. Use another listener`)
   }
 
   async #permitted<T extends string | { readonly subject: string }>(

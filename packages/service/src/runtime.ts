@@ -66,7 +66,7 @@ type Identity = Pick<
   | 'grant'
   | 'isHost'
   | 'isShared'
-  | 'isConfined'
+  | 'isOnInterBroker'
   | 'security'
 >
 
@@ -269,7 +269,7 @@ export class ServiceRuntime implements AsyncDisposable {
       },
       user: login?.user ?? caller?.principal?.replace('User:', '') ?? null,
       isShared: login === null && caller?.principal == null && sharesIdentity(this.#config, rules),
-      isConfined: login === null && caller?.principal == null && rules.cluster.isInterBroker === true,
+      isOnInterBroker: rules.cluster.isInterBroker === true,
       security: () => {
         const { tls, identity } = rules.cluster
         const clientCertificate =

@@ -85,8 +85,8 @@ export interface Caller {
    * service's token, is admitted by `allow.anonymous`, or gets the service's client certificate.
    */
   readonly isShared: boolean
-  /** Set for an anonymous caller on a separate inter-broker listener. The service's own client must do no more for it than it could itself. */
-  readonly isConfined?: boolean
+  /** Whether the caller has connected to an inter-broker listener that is not the only listener. */
+  readonly isOnInterBroker?: boolean
   /** How the caller's client has connected to the brokers. */
   readonly security: () => ListenerSecurity
   /** The name of the person, for display, if the caller is a browser that has signed in with OpenID Connect. */

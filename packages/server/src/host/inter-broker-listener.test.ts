@@ -48,23 +48,23 @@ async function start(protocol: string, { writer, ...more }: Record<string, strin
   ])
   const port = broker.listeners[1]!.bindPort
   const agent = stack.adopt(new Agent({ keepAlive: true, maxSockets: 1 }), (one) => one.destroy())
-  const post = async (path: string, { authorization = '', localAddress = '127.0.0.1' } = {}) => {
+  const send = async (path: string, { method = 'POST', authorization = '', localAddress = '127.0.0.1' } = {}) => {
     const headers = { 'content-type': 'application/json', ...(authorization && { authorization }) }
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      request({ host: '127.0.0.1', port, path, method: 'POST', headers, agent, localAddress }, resolve)
+      request({ host: '127.0.0.1', port, path, method, headers, agent, localAddress }, resolve)
         .on('error', reject)
-        .end(BODY)
+        .end(method === 'POST' ? BODY : '')
     })
     return `${response.statusCode} ${await text(response)}`
   }
-  return Object.assign(stack.move(), { port, post })
+  return Object.assign(stack.move(), { port, send })
 }
 
 test('serves the registry and the gateway, but not the console, even on their connection, and the client says why', async () => {
   await using inside = await start('PLAINTEXT', { writer: 'ANONYMOUS', 'super.users': 'User:admin;User:ANONYMOUS' })
-  for (const path of [REGISTER, PRODUCE]) assert.match(await inside.post(path), /^200/)
+  for (const path of [REGISTER, PRODUCE]) assert.match(await inside.send(path), /^200/)
   for (const path of ['/', '/api/v1/topics', '/ready'])
-    assert.match(await inside.post(path), /^404 This is the inter-broker listener/)
+    assert.match(await inside.send(path), /^404 This is the inter-broker listener/)
   const withoutPath = new SchemaRegistry({ url: `http://127.0.0.1:${inside.port}` })
   await assert.rejects(
     async () => withoutPath.avro().encode('v', { topic: 'orders', part: 'value', headers: [] }),
@@ -74,9 +74,9 @@ test('serves the registry and the gateway, but not the console, even on their co
 
 test('an anonymous caller reads and changes no schemas that the ACLs of their topic protect', async () => {
   await using inside = await start('PLAINTEXT', { writer: 'ANONYMOUS' })
-  assert.match(await inside.post(PRODUCE), /^200/)
-  assert.match(await inside.post(REGISTER), /^403 .*Write on the topic '_schemas'/)
-  assert.match(await inside.post('/registry/subjects/orders-value'), /^403 .*Read on the topic '_schemas'/)
+  assert.match(await inside.send(PRODUCE), /^200/)
+  assert.match(await inside.send(REGISTER), /^403 .*Write on the topic '_schemas'/)
+  assert.match(await inside.send('/registry/subjects/orders-value'), /^403 .*Read on the topic '_schemas'/)
 })
 
 const HAS_ADDRESSES = { skip: process.platform !== 'linux' && 'needs a second loopback address' }
@@ -89,11 +89,11 @@ test("no caller gets the ACLs of the broker's address, or the users of another l
   }
   await using inside = await start('PLAINTEXT', { writer: 'ANONYMOUS', ...opened })
   const localAddress = '127.0.0.2'
-  assert.match(await inside.post(PRODUCE, { authorization: SIGNED }), /^200/)
-  assert.match(await inside.post(PRODUCE, { authorization: SIGNED, localAddress }), /^403/)
-  assert.match(await inside.post(PRODUCE), /^401/)
+  assert.match(await inside.send(PRODUCE, { authorization: SIGNED }), /^200/)
+  assert.match(await inside.send(PRODUCE, { authorization: SIGNED, localAddress }), /^403/)
+  assert.match(await inside.send(PRODUCE), /^401/)
   for (const authorization of ['', basic('admin')])
-    assert.match(await inside.post(REGISTER, { authorization, localAddress }), /^403/)
+    assert.match(await inside.send(REGISTER, { authorization, localAddress }), /^403/)
 })
 
 test('with SASL, it admits only its own users, and no signed token', async () => {
@@ -107,14 +107,17 @@ test('with SASL, it admits only its own users, and no signed token', async () =>
   })
   for (const path of [REGISTER, PRODUCE]) {
     const replies = ['', ...['admin', 'bob', 'ann'].map(basic)].map((authorization) =>
-      inside.post(path, { authorization }),
+      inside.send(path, { authorization }),
     )
     assert.deepEqual(
       (await Promise.all(replies)).map((reply) => reply.slice(0, 3)),
       ['401', '401', '403', '200'],
     )
   }
-  assert.match(await inside.post(PRODUCE, { authorization: SIGNED }), /^403 .*use another listener/)
+  assert.match(await inside.send(PRODUCE, { authorization: SIGNED }), /^403 .*use another listener/)
+  const deletion = { method: 'DELETE', authorization: basic('ann') }
+  for (const path of ['/registry/subjects/orders-value', '/registry/config/orders-value', '/registry/config'])
+    assert.match(await inside.send(path, deletion), /^403 .*Write on the topic '_schemas'/)
 })
 
 test("with TLS, no caller gets the permissions of the broker's certificate", async () => {
