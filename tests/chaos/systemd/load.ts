@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { systemTimers } from '@ottla/base/time'
-import { Kafka, TypedTopic } from '../../../packages/ottla/src/index.ts'
+import { TypedTopic } from '@ottla/client'
+import { Kafka } from '@ottla/client/kafka'
 import { Child } from '../../support/child.ts'
 import { PYTHON } from '../../support/processes.ts'
 

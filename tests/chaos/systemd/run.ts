@@ -20,6 +20,7 @@ import {
 } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+// tidy-ignore layers: The package under test must be built by the code that builds it for a release.
 import { buildDebianPackage } from '../../../scripts/debian-package.ts'
 import { REPOSITORY, run, succeed } from '../../support/processes.ts'
 import { commandOf, releases } from '../../support/releases.ts'
