@@ -6,6 +6,7 @@ import { dirname } from 'node:path'
 import { alterPartitionReassignments, describeTopics, incrementalAlterConfigs } from '@ottla/client/admin'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { batchesIn } from '@ottla/protocol/records'
+import { DATA_DIRECTORY } from '../machine.ts'
 import type { Scenario } from '../search/scenario.ts'
 import type { Trial } from '../search/trial.ts'
 import { DiskRun } from './disk-run.ts'
@@ -74,16 +75,15 @@ export const DISK_EVENTS = {
     }),
   'a catch-up': async (run) => {
     const { cluster, client, sick, peer } = run
-    const throttle = (rate: string) =>
-      configure(run, { type: 'broker', name: '4' }, { 'follower.replication.throttled.rate': rate })
-    await configure(run, { type: 'topic', name: 'led' }, { 'follower.replication.throttled.replicas': '*' })
-    await throttle('1')
+    // This keeps the new replica from catching up.
+    cluster.disk(4).holdSyncs(`${DATA_DIRECTORY}/led-0`)
     await cluster.time.until(
       alterPartitionReassignments(client, [{ topic: 'led', partition: 0, replicas: [sick, peer, 3, 4] }]),
     )
-    slowDown(run, () => (run.state('led').isr.includes(4) ? 0 : SLOW_MS))
+    slowDown(run, () => SLOW_MS)
     await expectNoMove(run, () => run.load(DEMOTION_MS))
-    await throttle('1000000')
+    run.expect(run.hasLogged(sick, 'log-directory.slow'), 'unreported: the disk is slow')
+    cluster.disk(4).releaseSyncs()
   },
   'a stall of all disks': (run) =>
     expectNoMove(run, async () => {
