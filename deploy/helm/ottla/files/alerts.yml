@@ -302,7 +302,7 @@ groups:
           action: Run "ottla cluster balancer" for the reason and the remedy.
           runbook: docs/operate/balancer.md
       - alert: OttlaBackgroundTaskFailing
-        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|expired-records|clock|certificate-renewal|certificate-expiry|disk-forecast|disk-hung|disk-slow|peer-disk|process-stall|strays"} > 0 unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0 unless (ottla_background_task_failures{task=~"coordinator-load|file-deletion|journal|log-cleaner|log-retention|metadata-copy|replication|uncleanable-log|unreadable-log"} and on (instance, broker) ottla_disk_sync_seconds{state=~"failed|hung"})
+        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|expired-records|clock|certificate-renewal|certificate-expiry|disk-forecast|disk-hung|disk-slow|peer-disk|process-stall|strays"} > 0 unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0 unless (ottla_background_task_failures{task=~"coordinator-load|file-deletion|journal|log-cleaner|log-deletion|log-retention|metadata-copy|replication|uncleanable-log|unreadable-log"} and on (instance, broker) ottla_disk_sync_seconds{state=~"failed|hung"})
         for: 5m
         labels: { severity: ticket }
         annotations:

@@ -95,7 +95,7 @@ function withDisk(
 
 test('an impaired disk is one problem', () => {
   const offlineReplicas = [3]
-  const symptoms = ['journal', 'metadata-copy', 'unreadable-log'].map((task) => [3, task] as const)
+  const symptoms = ['journal', 'log-deletion', 'metadata-copy', 'unreadable-log'].map((task) => [3, task] as const)
   const relayed = [1, 2].map((id) => [id, 'peer-disk', '3'] as const)
   assert.deepEqual(withDisk([[3, 'disk-slow']]), ['disk-slow 3'])
   assert.deepEqual(withDisk([[3, 'unreadable-log']], { offlineReplicas }), ['unreadable-log 3'])

@@ -9,6 +9,7 @@ const DISK_TASKS: ReadonlySet<string> = new Set([
   'file-deletion',
   'journal',
   'log-cleaner',
+  'log-deletion',
   'log-retention',
   'metadata-copy',
   'replication',
