@@ -114,11 +114,12 @@ export class DiskRun {
     return until()
   }
 
-  /** Returns how long a write takes. It has its own connections, on which no other topic delays it. */
-  async writeMs(topic: Topic): Promise<number> {
+  /** Returns how long a write takes, on connections of its own. If a fault is given, the producer has already written before it. */
+  async writeMs(topic: Topic, fault?: () => Promise<void>): Promise<number> {
     const { time } = this.cluster
     const client = await this.cluster.client({ isSteady: true })
     const producer = new Producer(client)
+    if (fault !== undefined) await time.until(producer.send(topic, { partition: 0, value: 'first' })).then(fault)
     const startMs = time.monotonicMs()
     await time.until(producer.send(topic, { partition: 0, value: 'timed' }))
     const ms = time.monotonicMs() - startMs

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Trial } from '../search/trial.ts'
+import { DiskRun } from './disk-run.ts'
 import { DISK_EVENTS, DISKS_SCENARIO } from './disks-scenario.ts'
 
 for (const [index, event] of Object.keys(DISK_EVENTS).entries()) {
@@ -12,3 +13,18 @@ for (const [index, event] of Object.keys(DISK_EVENTS).entries()) {
     assert.deepEqual(anomalies, [], [...anomalies, `${[...trial.features]}`, ...trial.transcript].join('\n'))
   })
 }
+
+test('a new producer does not wait for a controller whose disk hangs', async (t) => {
+  const trial = new Trial({ seed: 10, scenario: DISKS_SCENARIO.name, faultsMs: 0 })
+  const run = await DiskRun.start(trial, { demotes: true })
+  const { cluster, sick } = run
+  assert.equal(cluster.image.controllerId, sick)
+  run.faulty.add(sick)
+  await cluster.time.run(10_000)
+  cluster.disk(sick).holdSyncs()
+  const waitedMs = await run.writeMs('led')
+  cluster.disk(sick).releaseSyncs()
+  await run.finish()
+  t.todo('A new producer can wait 30 s for a broker whose disk hangs')
+  assert.ok(waitedMs < 15_000, `${waitedMs} ms`)
+})

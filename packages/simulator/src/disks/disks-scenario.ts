@@ -95,10 +95,11 @@ export const DISK_EVENTS = {
   'a hung disk': async (run) => {
     const { cluster, sick } = run
     run.faulty.add(sick)
-    if (run.trial.has('idle')) await cluster.time.run(10_000)
-    cluster.disk(sick).holdSyncs(dirname(run.logPath(sick, 'led')))
     const { leaderEpoch } = run.state('strict')
-    const waitedMs = await run.writeMs('led')
+    const waitedMs = await run.writeMs('led', async () => {
+      if (run.trial.has('idle')) await cluster.time.run(10_000)
+      cluster.disk(sick).holdSyncs(dirname(run.logPath(sick, 'led')))
+    })
     run.expect(run.state('strict').leaderEpoch === leaderEpoch, 'false alarm: a failover that gains nothing')
     run.expect(waitedMs < 15_000, `slow writes: a producer has waited for ${waitedMs} ms`)
     await run.load(run.random.below(5000))
