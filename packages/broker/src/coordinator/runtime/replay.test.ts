@@ -139,7 +139,9 @@ test('retries loading an unreadable log until it becomes readable', async () => 
   const laterRead = fixture.read()
   await fixture.settle()
   assert.deepEqual([early.outcome, laterRead.outcome], ['NOT_COORDINATOR', 'a=1'])
-  assert.deepEqual(fixture.errors(), [LOAD_FAILED, LOAD_FAILED])
+  const [readFailure, ...others] = fixture.errors()
+  assert.match(readFailure!, /^Cannot read records from a partition/)
+  assert.deepEqual(others, [LOAD_FAILED, LOAD_FAILED])
 })
 
 test('losing leadership during a load aborts the load, and the next load starts from the beginning', async () => {
