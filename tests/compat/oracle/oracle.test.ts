@@ -42,6 +42,7 @@ for (const [api, scenarios] of Map.groupBy(SCENARIOS, ({ api }) => api)) {
       // Skip the override for DescribeConfigs, because the setting would appear in its responses.
       const settings = api === DescribeConfigs ? {} : NO_RETENTION
       const profiles = new Set(scenarios.map(({ profile = 'plain' }) => profile))
+      profiles.delete('crowded')
       for (const name of PROFILE_NAMES) if (profiles.has(name)) brokers.set(name, await Ottla.start(name, settings))
     })
     after(async () => {
@@ -53,7 +54,9 @@ for (const [api, scenarios] of Map.groupBy(SCENARIOS, ({ api }) => api)) {
 
     for (const [turn, scenario] of scenarios.entries()) {
       test(scenario.name, async () => {
-        const broker = brokers.get(scenario.profile ?? 'plain')!
+        // A shared broker may still count the previous scenario's connections towards the limits.
+        await using own = scenario.profile === 'crowded' ? await Ottla.start('crowded') : null
+        const broker = own ?? brokers.get(scenario.profile ?? 'plain')!
         const found = await unexplained(scenario, { recording, broker, turn })
         assert.deepEqual(found.slice(0, SHOWN_MAX), [], `${found.length} differences`)
       })

@@ -22,7 +22,8 @@ export class Ottla implements AsyncDisposable {
       ports: { openObjects: async () => new MemoryObjectStore() },
     }
     const ottla = new Ottla(await Broker.start({ storage: 'memory', port: 0, settings: all, ...tiered }))
-    await warmUp(ottla.target, profile)
+    // The connections of the warm-up would count towards this profile's limits until the broker has seen them close.
+    if (profile !== 'crowded') await warmUp(ottla.target, profile)
     return ottla
   }
 
