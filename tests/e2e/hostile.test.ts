@@ -125,8 +125,9 @@ test('the broker does not respond to any API version that it does not advertise'
   for (const [key, { name, servedVersions }] of everyApi) {
     for (const version of unsupportedVersions(servedVersions, lastVersions.get(key))) {
       if (key === ApiVersions.key) continue
-      await fixture.closesOn(framed(headerBytes({ key, version })))
-      const lines = await fixture.newLogLines()
+      // A client that is too old is also reported as a problem, and its further connections are not logged.
+      await fixture.closesOn(framed(headerBytes({ key, version }, `client-${count}`)))
+      const lines = (await fixture.newLogLines()).filter((line) => !line.includes('request.client-outdated'))
       assert.equal(lines.length, 1, `${name} version ${version} is logged exactly once:\n${lines.join('\n')}`)
       count++
     }

@@ -15,12 +15,12 @@ export function framed(body: Buffer): Buffer {
 }
 
 /** The header of a request (version 1), without a body. */
-export function headerBytes({ key, version }: { key: number; version: number }): Buffer {
+export function headerBytes({ key, version }: { key: number; version: number }, clientId = HEADER.clientId): Buffer {
   const writer = new Writer()
   writer.int16(key)
   writer.int16(version)
   writer.int32(HEADER.correlationId)
-  writer.classicNullableString(HEADER.clientId)
+  writer.classicNullableString(clientId)
   return writer.toBuffer()
 }
 
