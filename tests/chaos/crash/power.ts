@@ -29,13 +29,20 @@ export class Power {
     const [library, notes] = [`${dataDir}.so`, `${dataDir}.synced`]
     const { exitCode, errors } = await run('cc', ['-shared', '-fPIC', '-o', library, SOURCE, '-ldl'])
     assert(exitCode === 0, `Cannot compile ${SOURCE}: ${errors}`)
-    return new Power({ wrapper: ['env', `LD_PRELOAD=${library}`, `SYNCED_SIZES=${notes}`], notes, dataDir })
+    const wrapper = ['env', `LD_PRELOAD=${library}`, `SYNCED_SIZES=${notes}`, `SYNCED_DIRECTORY=${dataDir}`]
+    return new Power({ wrapper, notes, dataDir })
   }
 
   /** Simulates the power failure. Call it only while no process uses the directory. Returns the number of bytes lost. */
   fail(): number {
     const lines = existsSync(this.#notes) ? readFileSync(this.#notes, 'utf8').trimEnd().split('\n') : []
-    const synced = new Map(lines.map((line) => [line.slice(line.indexOf(' ') + 1), Number.parseInt(line, 10)]))
+    const synced = new Map<string, number>()
+    for (const line of lines) {
+      const path = line.slice(line.indexOf(' ') + 1)
+      // An fsync during a syncfs may have covered more.
+      const bytesMin = line.startsWith('+') ? (synced.get(path) ?? 0) : 0
+      synced.set(path, Math.max(bytesMin, Number.parseInt(line, 10)))
+    }
     let lost = 0
     for (const name of readdirSync(this.#dataDir, { recursive: true, encoding: 'utf8' })) {
       const path = join(this.#dataDir, name)

@@ -6,6 +6,7 @@
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -42,6 +43,12 @@ ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t position) {
   return write_with("pwrite64", fd, bytes, count, position);
 }
 
+static void append(const char *notes, const char *lines, size_t bytes) {
+  int file = open(notes, O_WRONLY | O_CREAT | O_APPEND, 0600);
+  if (file < 0 || write(file, lines, bytes) != (ssize_t)bytes) abort();
+  close(file);
+}
+
 static void note(int fd, long size, long groups_end) {
   char link[64], path[4096], line[4200];
   const char *notes = getenv("SYNCED_SIZES");
@@ -51,9 +58,7 @@ static void note(int fd, long size, long groups_end) {
   path[length] = 0;
   if (strstr(path, "/.ottla_journal_")) size = groups_end;
   int bytes = snprintf(line, sizeof line, "%ld %s\n", size, path);
-  int file = open(notes, O_WRONLY | O_CREAT | O_APPEND, 0600);
-  if (file < 0 || write(file, line, (size_t)bytes) != bytes) abort();
-  close(file);
+  append(notes, line, (size_t)bytes);
 }
 
 static int sync_with(const char *name, int fd) {
@@ -69,3 +74,25 @@ static int sync_with(const char *name, int fd) {
 int fsync(int fd) { return sync_with("fsync", fd); }
 
 int fdatasync(int fd) { return sync_with("fdatasync", fd); }
+
+/* Notes "+SIZE PATH" for each segment in SYNCED_DIRECTORY: at least the bytes that it had before the call survive. */
+int syncfs(int fd) {
+  int (*real)(int) = (int (*)(int))dlsym(RTLD_NEXT, "syncfs");
+  const char *notes = getenv("SYNCED_SIZES"), *directory = getenv("SYNCED_DIRECTORY");
+  if (!notes || !directory) return real(fd);
+  char pattern[4096], *lines;
+  size_t bytes;
+  glob_t found = {0};
+  struct stat segment;
+  snprintf(pattern, sizeof pattern, "%s/*/*.log", directory);
+  glob(pattern, 0, NULL, &found);
+  FILE *text = open_memstream(&lines, &bytes);
+  for (size_t at = 0; at < found.gl_pathc; at++)
+    if (stat(found.gl_pathv[at], &segment) == 0) fprintf(text, "+%ld %s\n", (long)segment.st_size, found.gl_pathv[at]);
+  fclose(text);
+  globfree(&found);
+  int result = real(fd);
+  if (result == 0) append(notes, lines, bytes);
+  free(lines);
+  return result;
+}
