@@ -53,7 +53,10 @@ async function layOut(clone: TempDirectory, { name, commit }: Release): Promise<
       const path = clone.of(folder, 'node_modules/@ottla', workspace)
       const target = pathToFileURL(`${REPOSITORY}packages/ottla/entries/${entry}.cjs`)
       mkdirSync(path, { recursive: true })
-      writeFileSync(`${path}/package.json`, JSON.stringify({ exports: { '.': './index.mjs', './*': './index.mjs' } }))
+      // The release's test drivers also use fixtures, which the package does not export.
+      symlinkSync(`${REPOSITORY}packages/${workspace}/src/testing`, `${path}/testing`)
+      const exports = { '.': './index.mjs', './testing/*': './testing/*', './*': './index.mjs' }
+      writeFileSync(`${path}/package.json`, JSON.stringify({ exports }))
       writeFileSync(`${path}/index.mjs`, `export * from ${JSON.stringify(target)}`)
     }
   }
