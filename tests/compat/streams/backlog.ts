@@ -47,7 +47,8 @@ const OPERATORS: Readonly<Record<string, Define>> = {
       onTimer: ({ emit }) => emit(null as never),
     }),
   'grouped-table': (events) => events.keyBy(user).toTable('users').groupBy(place).count('it').updates(),
-  'table-join': (events, rows) => events.join('it', rows().keyBy(user).toTable('rows'), { on: user, combine }),
+  'table-join': (events, rows) =>
+    events.join('it', rows().keyBy(user).toTable('rows'), { on: user, loadTableFirst: true, combine }),
   'history-join': (events, rows) =>
     events.join('it', rows().keyBy(place).toTable('rows', { history: '1d' }), { on: place, combine }),
   'stream-join': (events, rows) =>
