@@ -22,7 +22,7 @@ The view omits the keys whose newest record is a tombstone or a delete of Debezi
   ottla table view shop.public.orders --warehouse ./lake --engine duckdb`
 
 export function addTable(program: Command, run: Runner): void {
-  const table = brokerGroup(program, 'table', 'copy topics into Apache Iceberg tables (experimental)')
+  const table = brokerGroup(program, 'table', 'copy topics into Apache Iceberg tables')
   const commands = () => import('./commands/table.ts')
   const choice = (flags: string, description: string, choices: readonly string[]): Option =>
     new Option(flags, description).choices(choices)
