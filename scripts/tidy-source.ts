@@ -1,6 +1,6 @@
 /**
- * Parses the project's files, and defines the type of lint findings. Only this file uses the API of the TypeScript compiler. That API is
- * not stable yet, so package.json pins the TypeScript version.
+ * Parses the project's files, and defines the type of lint findings. The API of the TypeScript compiler is not stable yet, so
+ * package.json pins the TypeScript version.
  */
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'

@@ -41,13 +41,16 @@ export async function extract(
 
 /** Installs a Git revision unless it is cached, and returns the path of its `ottla` command. */
 export async function commandOf(revision: string): Promise<string> {
-  const installed = join(INSTALLATIONS, await commitOf(revision))
-  await installOnce(installed, async (directory) => {
+  return join(await checkoutOf(revision), 'packages/cli/bin/ottla')
+}
+
+/** Installs a Git revision unless it is cached, and returns its directory. */
+export async function checkoutOf(revision: string): Promise<string> {
+  return await installOnce(join(INSTALLATIONS, await commitOf(revision)), async (directory) => {
     await extract(revision, { into: directory })
     const args = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline']
     await succeed('npm', args, { cwd: directory, timeoutMs: INSTALL_MS_MAX })
   })
-  return join(installed, 'packages/cli/bin/ottla')
 }
 
 async function commitOf(revision: string): Promise<string> {

@@ -1,0 +1,112 @@
+/**
+ * Checks that this version keeps the interfaces of the last release (docs/reference/stability.md). They are read from the release's commit,
+ * so no change of a file in this version can make a removal pass. To rename something, keep the old name as a deprecated alias.
+ */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { before, describe, test } from 'node:test'
+import { REPOSITORY } from '../../support/processes.ts'
+import { checkoutOf, releases } from '../../support/releases.ts'
+import { type Checkout, read } from './checkout.ts'
+import { type ListedInterfaces, listedBreaks, readListed } from './listed.ts'
+import { readTyped, type TypedInterfaces, typedBreaks } from './typed.ts'
+
+/** An edit of one of the release's files, and the break that it is, if any. */
+type Plant = readonly [path: string, from: string | RegExp, to: string, expected?: string]
+
+const COMMANDS = 'docs/reference/commands.md'
+const SETTINGS = 'docs/reference/settings.md'
+const METRICS = 'docs/reference/metrics.md'
+const ROUTES = 'docs/reference/http-api.md'
+const CHART = 'deploy/helm/ottla/'
+
+// biome-ignore format: one row for each plant
+const LISTED_PLANTS: readonly Plant[] = [
+  [COMMANDS, '### ottla topic export', '### ottla topic dump', 'command ottla topic export: was removed'],
+  [COMMANDS, '`-t, --total', '`--total', 'flag -t of ottla topic add-partitions: was removed'],
+  [COMMANDS, /^\| `--memory`.*\n/m, '', 'flag --memory of ottla start: was removed'],
+  [COMMANDS, '`gzip`, `snappy`', '`snappy`', 'flag --compression of ottla produce: no longer has the value gzip'],
+  [COMMANDS, 'default: `all`', 'default: `1`', 'flag --acks of ottla produce: no longer has default: `all`'],
+  [COMMANDS, 'top [options] [page]', 'top [options] <page>', 'command ottla top: now needs argument 1'],
+  [COMMANDS, '`-t, --total <count>`', '`--all <count>` | (required) |\n| $&', 'command ottla topic add-partitions: now needs --all'],
+  [COMMANDS, '`-t, --total <count>`', '`--all <count>` | optional |\n| $&'],
+  [SETTINGS, /^\| `cleanup.policy`.*\n/m, '', 'topic setting cleanup.policy: was removed'],
+  [SETTINGS, /(`num.partitions` \| int \| )`1`/, '$1`3`', 'broker setting num.partitions: no longer has the default `1`'],
+  [SETTINGS, /(^\| `num.partitions`.*?)≥ 1/m, '$1≥ 2', 'broker setting num.partitions: now needs ≥ 2'],
+  [SETTINGS, /(^\| `num.partitions`.*?)≥ 1/m, '$1≥ 0'],
+  [ROUTES, /^\| `POST \/takeover`.*\n/m, '', 'route POST /takeover: was removed'],
+  [ROUTES, /^\| `waitMs`.*\n/m, '', 'route POST /queues/{name}/take: no longer has the parameter waitMs'],
+  ['packages/console/src/server/api/schemas.json', /"offset":/g, '"at":', 'route POST /api/v1/topics/{name}/records response.offset: was removed'],
+  [METRICS, /^\| `ottla_log_bytes`.*\n/m, '', 'metric ottla_log_bytes: was removed'],
+  [METRICS, 'counter | `api`', 'counter | ', 'metric ottla_requests_total: no longer has exactly the labels (api)'],
+  ['docs/reference/log-events.md', '`broker.fenced`', '`broker.lost`', 'log event broker.fenced: was removed'],
+  ['docs/reference/log-events.md', 'A broker was fenced', 'Fenced a broker'],
+  ['deploy/monitoring/alerts.yml', 'alert: OttlaClusterOnHold', 'alert: Held', 'alert OttlaClusterOnHold: was removed'],
+  [`${CHART}values.schema.json`, '"brokersPerPod"', '"perPod"', 'chart values.brokersPerPod: no longer has the type integer'],
+  [`${CHART}values.yaml`, 'brokersPerPod: 1', 'brokersPerPod: 2', 'chart values.brokersPerPod: no longer has the default 1'],
+  ['package.json', '"./nestjs"', '"./nest"', 'package.json: no longer has the entry point ./nestjs'],
+]
+
+// biome-ignore format: one row for each plant
+const TYPED_PLANTS: readonly Plant[] = [
+  ['packages/ottla/src/index.ts', '  CorruptBatchError,\n', '', 'value CorruptBatchError of ottla: was removed'],
+  ['packages/ottla/src/index.ts', 'type Sends,', '', 'type Sends of ottla: was removed'],
+  ['packages/client/src/producer/producer-options.ts', 'readonly lingerMs?', 'readonly delayMs?', 'ProducerOptions.lingerMs: was removed'],
+  ['packages/cli/src/commands/cluster.ts', 'json({ clusterId, ', 'json({ ', '--json of commands/cluster.ts describe: $.clusterId: was removed'],
+]
+
+function planted(root: string, plants: readonly Plant[]): Checkout {
+  const edits = new Map<string, string>()
+  for (const [path, from, to] of plants) {
+    const text = read({ root, edits }, path)
+    edits.set(path, text.replace(from, to))
+    assert.ok(edits.get(path) !== text, `${path} of the last release lacks ${from}: update the plant`)
+  }
+  return { root, edits }
+}
+
+async function gatewayOf(root: string): Promise<object> {
+  return (await import(join(root, 'packages/gateway/src/openapi.ts'))).openApiDocument()
+}
+
+const release = releases().at(-1)!
+
+describe(`the interfaces of ${release.name}`, () => {
+  let root: string
+  let gateway: object
+  let listed: ListedInterfaces
+  let typed: TypedInterfaces
+
+  before(async () => {
+    root = await checkoutOf(release.commit)
+    gateway = await gatewayOf(root)
+    listed = readListed({ root }, gateway)
+    typed = readTyped({ root })
+  })
+
+  test('its commands, settings, routes, metrics, log events and chart values remain', async () => {
+    assert.deepEqual(listedBreaks(listed, readListed({ root: REPOSITORY }, await gatewayOf(REPOSITORY))), [])
+  })
+
+  test('its exports, their types, and the fields of --json remain', () => {
+    assert.deepEqual(typedBreaks(typed, readTyped({ root: REPOSITORY })), [])
+  })
+
+  test('each break that is planted in the reference or the chart is found, and a compatible change is none', () => {
+    for (const plant of LISTED_PLANTS) {
+      const [, , , expected] = plant
+      const breaks = listedBreaks(listed, readListed(planted(root, [plant]), gateway))
+      assert.ok(expected === undefined ? breaks.length === 0 : breaks.includes(expected), `${plant}\nFound: ${breaks}`)
+    }
+  })
+
+  test("a field that is removed from the gateway's responses is found", () => {
+    const changed = JSON.parse(JSON.stringify(gateway).replaceAll('"lockMs"', '"lock"'))
+    assert.match(listedBreaks(listed, readListed({ root }, changed)).join('\n'), /\.jobs\[\]\.lockMs: was removed/)
+  })
+
+  test('each break that is planted in the sources is found', () => {
+    const breaks = typedBreaks(typed, readTyped(planted(root, TYPED_PLANTS)))
+    for (const [, , , expected] of TYPED_PLANTS) assert.ok(breaks.includes(expected!), `${expected}\nFound: ${breaks}`)
+  })
+})

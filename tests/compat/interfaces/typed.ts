@@ -1,0 +1,129 @@
+/** Reads and compares the interfaces that the compiler knows: the exports of the packages, and what commands print with `--json`. */
+import { join, relative } from 'node:path'
+import { isCallExpression, isFunctionDeclaration, isReturnStatement, type Node } from 'typescript/unstable/ast'
+import { API, type Project, SymbolFlags } from 'typescript/unstable/sync'
+import { descendants } from '../../../scripts/tidy-source.ts'
+import { type Checkout, read, runtimeExports } from './checkout.ts'
+import { fewest, ShapeComparison, type Use } from './shape-breaks.ts'
+import { type Shape, ShapeReader } from './shapes.ts'
+
+export interface TypedInterfaces {
+  /** By a name such as `type Broker of ottla/broker`. A class is both a type and a value. */
+  readonly exports: ReadonlyMap<string, { readonly shape: Shape; readonly use: Use }>
+  readonly outputs: readonly Output[]
+}
+
+interface Output {
+  /** The file and the function that print it. */
+  readonly place: string
+  readonly shape: Shape
+}
+
+interface Module {
+  readonly name: string
+  readonly path: string
+  /** The names that exist at run time, if the module exports some classes only as types. */
+  readonly values?: readonly string[]
+}
+
+const COMMANDS = 'packages/cli/src/'
+/** This project exists only in memory. */
+const CONFIG = 'tsconfig.interfaces.json'
+
+export function readTyped(checkout: Checkout): TypedInterfaces {
+  const { root, edits = [] } = checkout
+  const modules = modulesOf(checkout)
+  const files = [...modules.map(({ path }) => path), `${COMMANDS}main.ts`]
+  const texts = new Map([...edits, [CONFIG, JSON.stringify({ extends: './tsconfig.json', include: [], files })]])
+  const compiler = new API({ cwd: root, fs: { readFile: (path) => texts.get(relative(root, path)) } })
+  try {
+    using snapshot = compiler.updateSnapshot({ openProjects: [join(root, CONFIG)] })
+    const project = snapshot.getProject(join(root, CONFIG))!
+    const reading = { checkout, project, shapes: new ShapeReader(project) }
+    return { exports: new Map(modules.flatMap((one) => [...exportsOf(one, reading)])), outputs: outputsOf(reading) }
+  } finally {
+    compiler.close()
+  }
+}
+
+export function typedBreaks(released: TypedInterfaces, current: TypedInterfaces): string[] {
+  const comparison = new ShapeComparison()
+  const ofExports = [...released.exports].flatMap(([name, { shape, use }]) => {
+    const now = current.exports.get(name)
+    return now === undefined ? [`${name}: was removed`] : comparison.breaks([shape, now.shape], { name, use })
+  })
+  // Code may move, so an output may also be in a function that printed none before.
+  const moved = current.outputs.filter(({ place }) => !released.outputs.some((old) => old.place === place))
+  const ofOutputs = released.outputs.flatMap(({ place, shape }) => {
+    const candidates = [...current.outputs.filter((now) => now.place === place), ...moved]
+    const results = candidates.map((now) => () => comparison.breaks([shape, now.shape], { name: '$', use: 'parses' }))
+    return (fewest(results) ?? ['$: was removed']).map((one) => `--json of ${place}: ${one}`)
+  })
+  return [...new Set([...ofExports, ...ofOutputs])]
+}
+
+/** Takes the entry points from the version's own build script, because their sources may move. */
+function modulesOf(checkout: Checkout): Module[] {
+  const list = /^const PUBLIC = \{(.*?)^\}/ms.exec(read(checkout, 'packages/ottla/build.ts'))
+  if (list === null) throw new Error(`Cannot find the entry points in packages/ottla/build.ts of ${checkout.root}`)
+  const entries = Array.from(list[1]!.matchAll(/(\w+): .*'(.*)'/g), ([, entry, path]) => ({
+    name: entry === 'index' ? 'ottla' : `ottla/${entry}`,
+    path: `packages/${path}`,
+    values: runtimeExports(checkout, entry!),
+  }))
+  return [...entries, { name: 'ottla-kafkajs', path: 'packages/kafkajs/types/index.d.ts' }]
+}
+
+interface Reading {
+  readonly checkout: Checkout
+  readonly project: Project
+  readonly shapes: ShapeReader
+}
+
+function exportsOf(module: Module, { checkout, project, shapes }: Reading): TypedInterfaces['exports'] {
+  const { checker, program } = project
+  const found = new Map<string, { shape: Shape; use: Use }>()
+  const source = program.getSourceFile(join(checkout.root, module.path))!
+  for (const exported of checker.getExportsOfModule(checker.getSymbolAtLocation(source)!)) {
+    const symbol = exported.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported
+    const name = `${exported.name} of ${module.name}`
+    if (symbol.flags & SymbolFlags.Type)
+      found.set(`type ${name}`, { shape: shapes.shapeOf(checker.getDeclaredTypeOfSymbol(symbol)), use: 'names' })
+    if (symbol.flags & SymbolFlags.Value && module.values?.includes(exported.name) !== false)
+      found.set(`value ${name}`, { shape: shapes.shapeOf(checker.getTypeOfSymbol(symbol)!), use: 'receives' })
+  }
+  return found
+}
+
+function outputsOf({ checkout, project, shapes }: Reading): Output[] {
+  const paths = project.program.getSourceFileNames().map((path) => relative(checkout.root, path))
+  const printing = paths.filter((path) => path.startsWith(COMMANDS) && /json/i.test(read(checkout, path)))
+  return printing.flatMap((path) => {
+    const { statements } = project.program.getSourceFile(join(checkout.root, path))!
+    return statements.flatMap((statement) => {
+      const name = isFunctionDeclaration(statement) ? ` ${statement.name?.text}` : ''
+      return printedIn(statement).map((value) => ({
+        place: path.slice(COMMANDS.length) + name,
+        shape: shapes.shapeOf(project.checker.getTypeAtLocation(value)!),
+      }))
+    })
+  })
+}
+
+/**
+ * Returns the expressions that are printed as JSON: the argument of `json()`, that of a `JSON.stringify()` that ends a line, and the
+ * results of a function that has "json" in its name and hides their type.
+ */
+function printedIn(statement: Node): Node[] {
+  const hidesType =
+    isFunctionDeclaration(statement) &&
+    /json/i.test(statement.name?.text ?? '') &&
+    /^(unknown|object)$/.test(statement.type?.getText() ?? '')
+  return descendants(statement).flatMap((node): Node[] => {
+    if (isReturnStatement(node)) return hidesType && node.expression !== undefined ? [node.expression] : []
+    if (!isCallExpression(node)) return []
+    const callee = node.expression.getText()
+    const isPrinted = callee === 'json' || (callee === 'JSON.stringify' && node.parent.getText().endsWith(')}\\n`'))
+    return isPrinted ? [node.arguments[0]!] : []
+  })
+}
