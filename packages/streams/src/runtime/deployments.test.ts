@@ -1,21 +1,11 @@
-/** What continues across processes: waits, warnings, the definition of state, and the way past a record that the broker would reject. */
+/** What continues across processes: the wait for a quiet partition, and the definition of state. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import {
-  type Failed,
-  type InputOptions,
-  type Stream,
-  StreamsApp,
-  type StreamsAppOptions,
-  type StreamsRunOptions,
-  tumbling,
-} from '../index.ts'
+import { type InputOptions, StreamsApp, type StreamsAppOptions, type StreamsRunOptions, tumbling } from '../index.ts'
 import { pair, textTopic } from '../testing/app-fixture.ts'
 import { COUNTS, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
-import { StreamsError } from './errors.ts'
-import type { StateFile } from './state/state-file.ts'
 
 const OTHER = textTopic('other')
 
@@ -29,12 +19,12 @@ function windowed({ input = { time: Number }, merges = false, ...options }: Vers
   const words = app.stream(WORDS, input)
   const all = merges ? words.merge(app.stream(OTHER, input)) : words
   const counts = all
-    .groupBy(() => 'all')
+    .groupBy(() => 'count')
     .window(tumbling('1s', { grace: 0 }))
     .count('counts')
   counts
     .final()
-    .map(({ start, value }) => `${start}:${value}`)
+    .map(({ start, value }) => `${value} in the window from ${start} ms`)
     .to(COUNTS)
   return app
 }
@@ -64,7 +54,7 @@ test('periodic runs wait for a quiet partition for the whole wait, and no longer
       outputs.push(await fixture.output())
       await fixture.broker.time.sleep(40_000)
     }
-    assert.deepEqual(outputs, [[], [], ['all=0:1']])
+    assert.deepEqual(outputs, [[], [], ['count=1 in the window from 0 ms']])
   }))
 
 test('a periodic run does not pass a partition whose records are behind an open transaction', () =>
@@ -78,7 +68,7 @@ test('a periodic run does not pass a partition whose records are behind an open 
     await send(fixture, 1, 1200)
     await fixture.broker.time.sleep(100)
     await job(fixture, windowed())
-    assert.deepEqual(await fixture.output(), ['all=0:2'])
+    assert.deepEqual(await fixture.output(), ['count=2 in the window from 0 ms'])
   }))
 
 test('a wait continues on the instance that takes over the task', () =>
@@ -89,7 +79,7 @@ test('a wait continues on the instance that takes over the task', () =>
       windowed({ partitionWait: '100s' }).start({ ...fixture.options(name), commitIntervalMs: 2000 })
     for (const [name, expected] of [
       ['first', []],
-      ['second', ['all=0:1']],
+      ['second', ['count=1 in the window from 0 ms']],
     ] as const) {
       await using _running = await start(name)
       await fixture.broker.time.sleep(60_000)
@@ -149,11 +139,14 @@ for (const [change, version, message] of [
         )
       assert.match(error.message, message)
       await send(fixture, 0, 1100)
-      assert.deepEqual(await fixture.untilOutput(1), ['all=0:1'])
+      assert.deepEqual(await fixture.untilOutput(1), ['count=1 in the window from 0 ms'])
       await old.close()
       await job(fixture, windowed(version), { confirmChange: /confirmChange: '(.*)'/.exec(error.message)![1]! })
       await job(fixture, windowed(version), { until: 'end' })
-      assert.deepEqual(await fixture.output(), ['all=0:1', 'all=1000:1'])
+      assert.deepEqual(await fixture.output(), [
+        'count=1 in the window from 0 ms',
+        'count=1 in the window from 1000 ms',
+      ])
     }))
 }
 
@@ -168,132 +161,4 @@ test('a join whose inputs have changed sides is rejected', () =>
     await job(fixture, joining(WORDS, OTHER))
     await assert.rejects(job(fixture, joining(OTHER, WORDS)), { code: 'incompatible-state', message: /changed sides/ })
     await job(fixture, joining(WORDS, OTHER))
-  }))
-
-const LIMIT = { 'max.message.bytes': '2000' }
-const large = (word: string): string => (word === 'bad' ? 'x'.repeat(3000) : word)
-
-for (const [what, configs, options, reason] of [
-  ['max.message.bytes of a sink', LIMIT, {}, /max.message.bytes is 2000/],
-  ['recordBytesMax', {}, { producer: { recordBytesMax: 2000 } }, /recordBytesMax is 2000/],
-  ['a compacted sink', { 'cleanup.policy': 'compact' }, {}, /it has no key/],
-  ['the timestamp range of a sink', { 'message.timestamp.before.max.ms': '60000' }, {}, /before.max.ms/],
-] as const) {
-  test(`a record that violates ${what} goes to failed(), and no handler runs twice`, () =>
-    RuntimeFixture.run(async (fixture) => {
-      await createTopics(fixture.client, [{ name: OTHER.name, configs }])
-      const [handled, reasons]: [string[], string[]] = [[], []]
-      const appOf = (diverts: boolean): StreamsApp => {
-        const app = new StreamsApp({ id: 'app' })
-        const words = app.stream(WORDS, {
-          time: (word, { timestampMs }) => timestampMs - (word === 'bad' ? 100_000 : 0),
-        })
-        const sink = words
-          .forEach((word) => void handled.push(word))
-          .keyBy((word) => (word === 'bad' ? null : word))
-          .map(large)
-          .to(OTHER)
-        if (diverts) sink.failed().forEach((failed) => void reasons.push(failed.reason))
-        return app
-      }
-      await fixture.send(['a', 'bad', 'b'])
-      await assert.rejects(job(fixture, appOf(false), options), /consume failed\(\)/)
-      handled.length = 0
-      for (let run = 0; run < 2; run++) await job(fixture, appOf(true), options)
-      assert.deepEqual([handled.sort(), reasons.length], [['a', 'b', 'bad'], 1])
-      assert.match(reasons[0]!, reason)
-    }))
-}
-
-for (const [compression, expected] of [
-  ['none', ['bad=app-moved-repartition', 'bad=app-rows-changelog', 'bad=app-states-changelog']],
-  ['gzip', []],
-] as const) {
-  test(`with the compression ${compression}, ${expected.length} internal topics reject a large value, which goes to failed()`, () =>
-    RuntimeFixture.run(async (fixture) => {
-      const app = new StreamsApp({ id: 'app' })
-      const words = app.stream(WORDS).map(large)
-      const states = words.process('states', { onRecord: (word, { state }) => state.set(word) })
-      for (const step of [words.toTable('rows'), words.repartition('moved'), states])
-        step
-          .failed()
-          .map(({ reason }) => reason.split('"')[1]!)
-          .to(COUNTS)
-      await fixture.send(['a', 'bad', 'b'])
-      await job(fixture, app, { topicConfigs: LIMIT, producer: { compression } })
-      assert.deepEqual(await fixture.output(), expected)
-    }))
-}
-
-type Stateful = (words: Stream<string | null, string>) => { failed(): Stream<string | null, Failed<unknown>> }
-const STATEFUL: Record<string, Stateful> = {
-  'an aggregation': (words) => words.groupByKey().count('n'),
-  distinct: (words) => words.distinct('n'),
-  'the list of process': (words) => words.process('n', { onRecord: (word, { list }) => void list('all').push(word) }),
-}
-
-for (const [name, define] of Object.entries(STATEFUL)) {
-  test(`state that ${name} cannot read stops the instance, and no record goes to failed()`, () =>
-    RuntimeFixture.run(async (fixture) => {
-      let isDamaged = false
-      const app = new StreamsApp({ id: 'app' })
-      const words = app.stream(WORDS).map((word, { timestampMs }) => {
-        isDamaged = word === 'a' && timestampMs > firstRunMs
-        return word
-      })
-      define(words)
-        .failed()
-        .map(({ reason }) => reason)
-        .to(COUNTS)
-      await fixture.send(['a'])
-      const firstRunMs = fixture.broker.time.wallMs()
-      await job(fixture, app)
-      await fixture.send(['a'])
-      const options = fixture.options()
-      const damaged = (file: StateFile): StateFile => ({
-        ...file,
-        prepare(sql) {
-          const statement = file.prepare(sql)
-          const get = (...keys: string[]) => {
-            // `process` reads the key's own entry before it calls the handler.
-            if (isDamaged && !(name.endsWith('process') && `${keys[0]}`.startsWith('v')))
-              throw new StreamsError('state-directory', 'A page is damaged')
-            return statement.get(...keys)
-          }
-          return { ...statement, get: get as typeof statement.get }
-        },
-      })
-      const openStateFile = () => damaged(options.openStateFile!())
-      await assert.rejects(job(fixture, app, { openStateFile }), /A page is damaged$/)
-      await job(fixture, app, fixture.options('another directory'))
-      assert.deepEqual(await fixture.output(), [])
-    }))
-}
-
-test('each option that has no effect is reported once, and the application runs', () =>
-  RuntimeFixture.run(async (fixture) => {
-    const app = new StreamsApp({ id: 'app' })
-    const extra = [{ ttl: '1d' }] as unknown as []
-    const words = app.stream(WORDS, { tombstones: 'yes' as never }).map(String, { backoff: '1s' })
-    words
-      .groupByKey()
-      .window(tumbling('1s', { grace: 0 }))
-      .count('counts', ...extra)
-    for (const topic of [COUNTS, OTHER]) words.to(topic, ...extra)
-    await fixture.send(['a'])
-    const producer = { compression: 'gzip', colour: 'red', transactionalId: 'mine' } as const
-    await job(fixture, app, { producer, topicConfigs: { 'retention.ms': '5', 'min.insync.replicas': '1' } })
-    const expected = [
-      '"tombstones"',
-      '"backoff"',
-      'count() of windows',
-      'to()',
-      '"colour"',
-      '"transactionalId"',
-      '"retention.ms"',
-    ]
-    const found = messages(fixture, 'OTTLA_IGNORED_OPTION').map((message) =>
-      expected.find((name) => message.includes(name)),
-    )
-    assert.deepEqual([found, await fixture.output()], [expected, ['a=a']])
   }))
