@@ -52,14 +52,14 @@ export class ReadyRecords {
   wantedCount(session: ShareSession): number {
     const free = this.#waiting.size
     if (free === 0 || (this.#headStart?.session ?? session) !== session) return 0
-    return Math.min(this.#options.recordsMax, free + (session.deliveriesMax === null ? 0 : this.prefetch.count(free)))
+    return Math.min(this.#options.recordsMax, free + (canReturnUnprocessed(session) ? this.prefetch.count(free) : 0))
   }
 
   /** Adds the records of one response. */
   add(deliveries: readonly Delivery[]): void {
     const sinceMs = this.#options.clock.monotonicMs()
     for (const delivery of deliveries) {
-      // The lock may have run out while the response was under way, or during a backoff.
+      // The lock may have run out while the response was in flight, or during a backoff.
       if (delivery.held.lock.endMs <= sinceMs) continue
       const [waiting] = this.#waiting
       if (waiting === undefined) this.#ready.push({ delivery, sinceMs })
@@ -120,7 +120,7 @@ export class ReadyRecords {
     this.#timer = null
     this.#ready = this.#ready.filter(({ delivery: { held, session }, sinceMs }) => {
       if (held.isLost) return false
-      if (sinceMs > untilMs || session.deliveriesMax === null) return true
+      if (sinceMs > untilMs || !canReturnUnprocessed(session)) return true
       session.records.acknowledge(held, 'unprocessed')
       this.#starvedSessions.add(session)
       this.prefetch.reset()
@@ -143,13 +143,18 @@ export class ReadyRecords {
   }
 
   #returnLater(): void {
-    const first = this.#ready.find(({ delivery }) => delivery.session.deliveriesMax !== null)
+    const first = this.#ready.find(({ delivery }) => canReturnUnprocessed(delivery.session))
     if (first === undefined || this.#timer !== null) return
     const { clock, timers } = this.#options
     this.#timer = timers.after(first.sinceMs + READY_MS_MAX - clock.monotonicMs(), () =>
       this.returnOlder(first.sinceMs),
     )
   }
+}
+
+/** Whether the broker takes a record back without counting its delivery. Only Ottla does, and only Ottla reports its delivery limit. */
+function canReturnUnprocessed(session: ShareSession): boolean {
+  return session.deliveriesMax !== null
 }
 
 /**
@@ -169,7 +174,8 @@ class Prefetch {
   }
 
   reset(): void {
-    this.handled(Number.MAX_SAFE_INTEGER)
+    this.#count = 0
+    this.#totalMs = 0
   }
 
   /** Returns the prefetch count. It is capped at the number of consecutive fast handler calls, so that prefetching ramps up slowly. */
