@@ -1,6 +1,7 @@
 /**
- * Remembers which bytes of a segment have batch headers that are known to be right in the page cache: those that this process has
- * appended, and those that it has checked. A page that comes back from the disk may differ, so the owner forgets a span when a page is missing.
+ * Remembers the spans (byte ranges) of a segment whose batch headers need no further check, because this process has appended or checked
+ * them. That holds only while the bytes stay in the page cache: a page that is read from the disk again may be corrupt. So the owner calls
+ * `forgetFrom` when it finds that a page was evicted.
  */
 import type { Span } from './batch-search.ts'
 

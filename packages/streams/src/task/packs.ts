@@ -1,6 +1,9 @@
 /**
- * The records of a repartition topic. A record has no key. Its value is a `Pack`, encoded by `encodeValue`: a batch of events, a channel's
- * watermark before the events, its watermark and status after them, and the same for other channels of the instance.
+ * The records of a repartition topic. An *event* is one record of the application, and a *channel* is the sequence of events that one task
+ * sends to the topic. A channel's *watermark* is the event time that it has reached.
+ *
+ * A record of the topic has no key. Its value is a `Pack`, encoded by `encodeValue`: a batch of events, a channel's watermark before the
+ * events, its watermark and status after them, and the same for other channels of the instance.
  *
  * At a commit, an instance merges the unsent events of its tasks, and attaches the watermarks to them. A partition without events gets one
  * record with watermarks each second, so their cost grows with the number of instances and not with the number of tasks.
