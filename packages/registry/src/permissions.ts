@@ -10,7 +10,6 @@ import { UnsupportedVersionError } from '@ottla/client/errors'
 import { ACL_OPERATIONS, ProtocolError } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
-import type { Caller } from '@ottla/service'
 import type { RunCheck, Source } from './checks/check-types.ts'
 import { RegistryError, type RegistryErrorKind } from './errors.ts'
 import { SCHEMAS_TOPIC } from './store/topic.ts'
@@ -57,28 +56,18 @@ export class AuthorizerProbe {
   }
 }
 
-/**
- * Returns the operations for which the caller also needs the ACL on `_schemas` with which it could do the same over Kafka's protocol. The
- * ACLs of subjects may not have been written with the callers of the inter-broker listener in mind. Its users may still do what
- * serializers do.
- */
-export function confinedOperations({ isOnInterBroker, user }: Pick<Caller, 'isOnInterBroker' | 'user'>): Operation[] {
-  if (isOnInterBroker !== true) return []
-  return user === null ? ['describe', 'write', 'delete', 'alterConfigs'] : ['delete', 'alterConfigs']
-}
-
 /** The permissions of the caller of a request. */
 export class Permissions {
   readonly #probe: Pick<AuthorizerProbe, 'isEnforced'>
   readonly #client: () => Promise<Client>
-  readonly #confined: readonly Operation[]
+  readonly #isConfined: boolean
 
   constructor(
     probe: Pick<AuthorizerProbe, 'isEnforced'>,
     callerClient: () => Promise<Client>,
-    { confined = [] }: { readonly confined?: readonly Operation[] } = {},
+    { isConfined = false } = {},
   ) {
-    this.#confined = confined
+    this.#isConfined = isConfined
     this.#probe = probe
     this.#client = callerClient
   }
@@ -145,8 +134,9 @@ export class Permissions {
     return await this.#permitted(items, describable)
   }
 
+  /** A caller of the inter-broker listener also needs the ACL on `_schemas` with which it could do the same over Kafka's protocol. */
   async #confine(wanted: Operation): Promise<void> {
-    if (!this.#confined.includes(wanted) || !(await this.#probe.isEnforced())) return
+    if (!this.#isConfined || !(await this.#probe.isEnforced())) return
     const operation = wanted === 'describe' ? 'read' : 'write'
     if ((await reported(await this.#client(), { names: [SCHEMAS_TOPIC], operation })).length > 0) return
     const acl = `${operation === 'read' ? 'Read' : 'Write'} on the topic '${SCHEMAS_TOPIC}'`

@@ -8,7 +8,7 @@ import { type Caller, HttpError, httpErrorOf, type Service, type ServiceContext 
 import { checkInThreads } from './checks/check-threads.ts'
 import type { RunCheck } from './checks/check-types.ts'
 import { RegistryError } from './errors.ts'
-import { AuthorizerProbe, confinedOperations, Permissions } from './permissions.ts'
+import { AuthorizerProbe, Permissions } from './permissions.ts'
 import { Call, PlainText, type Route } from './routes/call.ts'
 import { pathsOf, ROUTES } from './routes/route-table.ts'
 import { FingerprintCache } from './rules/candidate.ts'
@@ -125,7 +125,7 @@ class Registry {
     const permissions = new Permissions(
       caller.isHost === true ? { isEnforced: async () => false } : probe,
       caller.client,
-      { confined: confinedOperations(caller) },
+      { isConfined: caller.isOnInterBroker === true },
     )
     const checking = { run: permissions.guardChecks(this.#ports.runCheck), fingerprints: this.#fingerprints, signal }
     const query = new URL(request.url).searchParams

@@ -40,12 +40,12 @@ async function start(protocol: string, { writer, ...more }: Record<string, strin
   const broker = stack.use(await Broker.start(host.added({ storage: 'memory', settings })))
   stack.use(host).serve(servingBrokers([broker]))
   const sasl = { mechanism: 'PLAIN', username: 'admin', password: 'pw' } as const
-  await using admin = await openClient({ bootstrap: broker.bootstrap, sasl })
+  const admin = stack.use(await openClient({ bootstrap: broker.bootstrap, sasl }))
   await createTopics(admin, [{ name: 'orders', partitions: 1 }])
-  const orders = { resourceType: 'topic', resourceName: 'orders', patternType: 'literal' } as const
-  await createAcls(admin, [
-    { ...orders, principal: `User:${writer}`, host: '127.0.0.1', operation: 'write', permission: 'allow' },
-  ])
+  const acl = { resourceType: 'topic', patternType: 'literal', host: '127.0.0.1', permission: 'allow' } as const
+  const allow = (user: string, operation: 'read' | 'write' | 'all', resourceName: string) =>
+    createAcls(admin, [{ ...acl, principal: `User:${user}`, operation, resourceName }])
+  await allow(writer!, 'write', 'orders')
   const port = broker.listeners[1]!.bindPort
   const agent = stack.adopt(new Agent({ keepAlive: true, maxSockets: 1 }), (one) => one.destroy())
   const send = async (path: string, { method = 'POST', authorization = '', localAddress = '127.0.0.1' } = {}) => {
@@ -57,7 +57,7 @@ async function start(protocol: string, { writer, ...more }: Record<string, strin
     })
     return `${response.statusCode} ${await text(response)}`
   }
-  return Object.assign(stack.move(), { port, send })
+  return Object.assign(stack.move(), { port, send, allow })
 }
 
 test('serves the registry and the gateway, but not the console, even on their connection, and the client says why', async () => {
@@ -72,12 +72,32 @@ test('serves the registry and the gateway, but not the console, even on their co
   )
 })
 
-test('an anonymous caller reads and changes no schemas that the ACLs of their topic protect', async () => {
-  await using inside = await start('PLAINTEXT', { writer: 'ANONYMOUS' })
-  assert.match(await inside.send(PRODUCE), /^200/)
-  assert.match(await inside.send(REGISTER), /^403 .*Write on the topic '_schemas'/)
-  assert.match(await inside.send('/registry/subjects/orders-value'), /^403 .*Read on the topic '_schemas'/)
-})
+const USERS = {
+  'sasl.mechanism.inter.broker.protocol': 'PLAIN',
+  'listener.name.inside.plain.sasl.jaas.config':
+    'a.PlainLoginModule required username="ann" password="pw" user_ann="pw" user_bob="pw";',
+}
+
+for (const [protocol, writer, authorization] of [
+  ['PLAINTEXT', 'ANONYMOUS', ''],
+  ['SASL_PLAINTEXT', 'bob', basic('bob')],
+] as const) {
+  test(`${writer} reads and changes schemas only as far as the ACLs of _schemas allow`, async () => {
+    await using inside = await start(protocol, { writer, ...USERS })
+    const send = (method: string, path: string) => inside.send(path, { method, authorization })
+    await inside.allow(writer, 'all', 'orders')
+    assert.match(await send('POST', PRODUCE), /^200/)
+    for (const path of ['/registry/subjects', REGISTER])
+      assert.match(await send('GET', path), /^403 .*Read on the topic '_schemas'/)
+    await inside.allow(writer, 'read', '_schemas')
+    assert.match(await send('GET', '/registry/subjects'), /^200/)
+    assert.match(await send('POST', REGISTER), /^403 .*Write on the topic '_schemas'/)
+    for (const path of ['/registry/subjects/orders-value', '/registry/config/orders-value', '/registry/config'])
+      assert.match(await send('DELETE', path), /^403 .*Write on the topic '_schemas'/)
+    await inside.allow(writer, 'write', '_schemas')
+    assert.match(await send('POST', REGISTER), /^200/)
+  })
+}
 
 const HAS_ADDRESSES = { skip: process.platform !== 'linux' && 'needs a second loopback address' }
 
@@ -99,12 +119,11 @@ test("no caller gets the ACLs of the broker's address, or the users of another l
 test('with SASL, it admits only its own users, and no signed token', async () => {
   await using inside = await start('SASL_PLAINTEXT', {
     writer: 'ann',
-    'sasl.mechanism.inter.broker.protocol': 'PLAIN',
-    'listener.name.inside.plain.sasl.jaas.config':
-      'a.PlainLoginModule required username="ann" password="pw" user_ann="pw" user_bob="pw";',
+    ...USERS,
     'gateway.jwt.secret': SECRET,
     'gateway.jwt.user.info': 'ann:pw',
   })
+  await inside.allow('*', 'all', '_schemas')
   for (const path of [REGISTER, PRODUCE]) {
     const replies = ['', ...['admin', 'bob', 'ann'].map(basic)].map((authorization) =>
       inside.send(path, { authorization }),
@@ -115,9 +134,6 @@ test('with SASL, it admits only its own users, and no signed token', async () =>
     )
   }
   assert.match(await inside.send(PRODUCE, { authorization: SIGNED }), /^403 .*use another listener/)
-  const deletion = { method: 'DELETE', authorization: basic('ann') }
-  for (const path of ['/registry/subjects/orders-value', '/registry/config/orders-value', '/registry/config'])
-    assert.match(await inside.send(path, deletion), /^403 .*Write on the topic '_schemas'/)
 })
 
 test("with TLS, no caller gets the permissions of the broker's certificate", async () => {
@@ -132,6 +148,7 @@ test("with TLS, no caller gets the permissions of the broker's certificate", asy
     'ssl.client.auth': 'requested',
     'ssl.principal.mapping.rules': 'RULE:^CN=(.*?),.*$/$1/',
   })
+  await inside.allow('*', 'all', '_schemas')
   for (const path of [REGISTER, PRODUCE]) {
     const statusOf = async (identity: TlsIdentity | null) => {
       const network = securedNetwork(new NodeNetwork(), testClientTls(own!, { identity }))
