@@ -283,7 +283,7 @@ export interface GroupSummary {
   readonly stuck?: readonly { readonly topic: string; readonly partition: number }[]
   /** The topics whose records were deleted before the group consumed them, with the number of offsets. Absent if there are none. */
   readonly expired?: readonly { readonly topic: string; readonly offsets: number }[]
-  /** The topics with old records that no member of the running group consumes. Only `lag` and `expired` include them. Absent if there are none. */
+  /** The topics with old records that no member of the running group consumes. Absent if there are none. */
   readonly unsubscribed?: readonly string[]
 }
 

@@ -13,6 +13,7 @@ import {
   keepsUpWithOldRecords,
   LATE_SECONDS,
   leftTopics,
+  unconsumedTopics,
   withBacklog,
 } from './group-problems.ts'
 import { describeApplication } from './streams-application.ts'
@@ -179,20 +180,26 @@ async function recordsInFlight({ client }: GroupAccess, name: string): Promise<R
 function progressOf(
   group: GroupDescription,
   all: readonly PartitionLag[],
-): Record<'current' | 'left', readonly PartitionLag[]> & { readonly shrinking: number | null } {
-  const topics = leftTopics(group, all)
+): Record<'current' | 'left' | 'unconsumed', readonly PartitionLag[]> & { readonly shrinking: number | null } {
+  const unconsumed = unconsumedTopics(group, all)
+  const topics = leftTopics(unconsumed, all)
   const { current = [], left = [] } = Object.groupBy(all, ({ topic }) => (topics.has(topic) ? 'left' : 'current'))
   const shrinking = shrinkingOf(current)
+  const orStopped = (one: PartitionLag): PartitionLag =>
+    unconsumed.has(one.topic) && (one.verdict === 'not-reached' || one.verdict === 'catching-up')
+      ? { ...one, verdict: 'stopped' }
+      : one
   return {
-    current: withBacklog(current, { members: group.members, shrinking }),
-    left: left.map((one) => (one.verdict === 'not-reached' ? { ...one, verdict: 'stopped' } : one)),
+    current: withBacklog(current, { members: group.members, shrinking }).map(orStopped),
+    left: left.map(orStopped),
+    unconsumed: all.filter(({ topic }) => unconsumed.has(topic)),
     shrinking,
   }
 }
 
 function summaryOf(group: GroupDescription, all: readonly PartitionLag[]): GroupSummary {
   const { groupId: name, state, type, members } = group
-  const { current: lags, left, shrinking } = progressOf(group, all)
+  const { current: lags, unconsumed, shrinking } = progressOf(group, all)
   const known = all.flatMap(({ lag }) => (lag === null ? [] : [lag]))
   const waiting = lags.flatMap(({ waitingMs }) => (waitingMs === null ? [] : [waitingMs]))
   const verdicts = lags.map(({ verdict }) => verdict)
@@ -207,7 +214,7 @@ function summaryOf(group: GroupDescription, all: readonly PartitionLag[]): Group
   const waitingMs = waiting.reduce((longest, one) => Math.max(longest, one), 0)
   const verdict = groupVerdict(verdicts, shrinking)
   const stuck = lags.filter(isStuck).map(({ topic, partition }) => ({ topic, partition }))
-  const unread = left.filter((one) => (one.waitingMs ?? 0) > LATE_SECONDS * 1000 || one.expired !== undefined)
+  const unread = unconsumed.filter((one) => (one.waitingMs ?? 0) > LATE_SECONDS * 1000 || one.expired !== undefined)
   const expired = Array.from(
     Map.groupBy(
       all.filter((one) => one.expired !== undefined),

@@ -51,6 +51,8 @@ export interface PartitionLag {
   readonly shrinking: number | null
   /** How far the committed offset has advanced in the last minute. Absent without a commit history. */
   readonly consumedInMinute?: number
+  /** The times of the first and the last commit in the history, which covers an hour. Absent if it has none. */
+  readonly commitTimes?: { readonly firstMs: number; readonly lastMs: number }
   /** The number of offsets after the committed one whose records have been deleted. Absent if there are none. */
   readonly expired?: number
 }
@@ -168,7 +170,10 @@ async function withHealth({ client, memory }: GroupAccess, rows: readonly Commit
     const expired = expiredOf(row)
     return {
       ...fields,
-      ...(earlier && { consumedInMinute: committed - earlier.offset }),
+      ...(earlier && {
+        consumedInMinute: committed - earlier.offset,
+        commitTimes: { firstMs: commits[0]!.atMs, lastMs: commits.at(-1)!.atMs },
+      }),
       end: endOffset,
       lag: Math.max(0, lag),
       ...health,

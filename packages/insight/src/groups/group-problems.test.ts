@@ -6,12 +6,13 @@ import { openClient } from '@ottla/client'
 import { alterGroupOffsets, createTopics, deleteRecords } from '@ottla/client/admin'
 import { GroupConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
+import { waitUntil } from '../../../../tests/support/wait-until.ts'
 import { lastHour } from '../cluster/last-hour.ts'
 import { ClusterMemory } from '../cluster-memory.ts'
 import type { GroupSummary } from '../views.ts'
 import { judgeGroups } from './describe-groups.ts'
 import type { PartitionLag } from './group-lag.ts'
-import { groupProblems, isStuck, withBacklog } from './group-problems.ts'
+import { groupProblems, isStuck, leftTopics, withBacklog } from './group-problems.ts'
 
 const MINUTE_MS = 60_000
 const stuck = [{ topic: 't', partition: 0 }]
@@ -166,6 +167,46 @@ for (const protocol of ['classic', 'consumer'] as const) {
     assert.deepEqual(await judge(), ['stopped', 1, true, 'error group-stuck'])
   })
 }
+
+/** The first and last commit of each partition, in minutes. No member consumes the topics `a` and `b`. */
+const UNCONSUMED: [event: string, commits: string, left: string][] = [
+  ['a change of topic', 'a 0 30, b 0 30, x 31 60', 'ab'],
+  ['a change by a slow rollout', 'a 0 40, b 0 40, x 30 60', 'ab'],
+  ['a change of some of the topics', 'a 0 30, b 0 30, x 0 60, y 31 60', 'ab'],
+  ['a change to a topic without records', 'a 0 30, b 0 30', 'ab'],
+  ['a change before the history', 'x 0 60', 'ab'],
+  ['dead consumers', 'a 0 30, b 0 30, x 0 60, y 19 60', ''],
+  ['dead consumers of a new group', 'a 0 4, b 0 2, x 1 60', 'b'],
+  ['dead consumers, with idle partitions', 'a 0 30, a 0 0, b 0 0, b 0 30, x 1 60, x 50 50', ''],
+  ['a change, and then dead consumers', 'a 0 10, b 11 40, x 11 60', 'a'],
+]
+
+for (const [event, commits, left] of UNCONSUMED) {
+  test(`the topics that a group has left after ${event}`, () => {
+    const partitions = commits.split(', ').map((one) => {
+      const [topic, first, last] = one.split(' ')
+      return { topic: topic!, commitTimes: { firstMs: Number(first) * MINUTE_MS, lastMs: Number(last) * MINUTE_MS } }
+    })
+    assert.deepEqual(leftTopics(new Set('ab'), partitions), new Set(left))
+  })
+}
+
+test("the dead consumers of one of a group's topics are an error", async () => {
+  await using stack = new AsyncDisposableStack()
+  const { client, memory, send } = await open(stack)
+  await send(20)
+  await createTopics(client, [{ name: 'refunds', partitions: 2 }])
+  const commit = (topic: string) => alterGroupOffsets(client, 'shop', { offsets: [{ topic, partition: 1, offset: 0 }] })
+  await commit('refunds')
+  const committedMs = systemClock.wallMs()
+  await waitUntil('a later timestamp', () => systemClock.wallMs() > committedMs + 1)
+  await commit('orders')
+  await using consumer = await GroupConsumer.join(client, { group: 'shop', topics: ['refunds'], protocol: 'consumer' })
+  await consumer.ready()
+  const { lagSeconds, problems } = (await judgeGroups({ client, memory }, ['shop']))[0]!
+  assert.ok(lagSeconds! >= 20 * 60)
+  assert.partialDeepStrictEqual(problems, [{ severity: 'error' }, { kind: 'group-unsubscribed' }])
+})
 
 test('records that were deleted unread are a problem beside the lag, until the group commits after them', async () => {
   await using stack = new AsyncDisposableStack()

@@ -12,10 +12,10 @@ export function isExpectedToLag(group: string): boolean {
 }
 
 /**
- * Returns the topics that a running group has left: it has offsets for them, but no member is assigned one of their partitions, or commits
- * there. The assignments are complete only while the group is stable.
+ * Returns the topics for which a running group has offsets, although no member is assigned one of their partitions, or commits there. The
+ * assignments are complete only while the group is stable.
  */
-export function leftTopics(
+export function unconsumedTopics(
   { state, members }: Pick<GroupDescription, 'state' | 'members'>,
   partitions: readonly PartitionLag[],
 ): ReadonlySet<string> {
@@ -25,6 +25,33 @@ export function leftTopics(
   const advancing = partitions.filter(({ consumedInMinute = 0 }) => consumedInMinute > 0)
   const used = new Set([...assigned, ...advancing].map(({ topic }) => topic))
   return new Set(partitions.map(({ topic }) => topic)).difference(used)
+}
+
+/** While a group changes its topic, old and new members run side by side for at most this long. */
+const ROLLOUT_MS_MAX = 10 * 60_000
+
+/**
+ * Returns the unconsumed topics that the group has left. If it consumed a topic beside all its present ones, for longer than a rollout or
+ * for most of that topic's history, then nothing has replaced the topic, and its consumers are taken to be down.
+ */
+export function leftTopics(
+  unconsumed: ReadonlySet<string>,
+  partitions: readonly Pick<PartitionLag, 'topic' | 'commitTimes'>[],
+): ReadonlySet<string> {
+  const spans = new Map<string, { firstMs: number; lastMs: number }>()
+  for (const { topic, commitTimes: own } of partitions) {
+    if (own === undefined) continue
+    const { firstMs, lastMs } = spans.get(topic) ?? own
+    spans.set(topic, { firstMs: Math.min(firstMs, own.firstMs), lastMs: Math.max(lastMs, own.lastMs) })
+  }
+  const starts = [...spans].flatMap(([topic, { firstMs }]) => (unconsumed.has(topic) ? [] : [firstMs]))
+  const isDown = (topic: string): boolean => {
+    const span = spans.get(topic)
+    if (span === undefined || starts.length === 0) return false
+    const rolloutMs = Math.min(ROLLOUT_MS_MAX, (span.lastMs - span.firstMs) / 2)
+    return starts.every((startMs) => startMs < span.lastMs - rolloutMs)
+  }
+  return new Set(unconsumed.values().filter((topic) => !isDown(topic)))
 }
 
 /**
