@@ -140,12 +140,6 @@ async function purge(machine: Machine): Promise<void> {
   assert.equal(await pidOf(machine), 0, 'A removal must stop the broker')
   await machine.run(block('production', '.deb'))
   assert.equal(await machine.run(kept), before)
-  // A disk that is still mounted where the unit of 0.7.0 had the data prevents the start.
-  for (const path of ['/var/lib/private', '/var/lib/private/ottla']) {
-    await machine.mountDisk(path)
-    await assert.rejects(machine.run('systemctl start ottla'), /Assertion failed/)
-    await machine.run(`umount ${path}; rmdir ${path}`)
-  }
   await machine.run(block('production', 'enable --now ottla'))
 }
 

@@ -5,6 +5,7 @@ import type { Machine } from './machine.ts'
 import { block, type Site } from './site.ts'
 
 const SECURING = 'secure-a-running-cluster'
+const COPY_UNIT = 'cp "$(npm root --global)/ottla/deploy/ottla.service" /etc/systemd/system/'
 const PLAINTEXT = [
   'node.id=1',
   'min.insync.replicas=2',
@@ -40,17 +41,24 @@ async function install(site: Site, machine: Machine): Promise<void> {
   await site.configure(machine, ...PLAINTEXT, `metadata.store=${site.storeUrl}`)
   await machine.run(`ln -sf /mnt/node /usr/local/bin/node
     npm install --global ./ottla-previous.tgz
-    cp "$(npm root --global)/ottla/deploy/ottla.service" /etc/systemd/system/
-    grep -q ^DynamicUser /etc/systemd/system/ottla.service || useradd --system --user-group ottla
+    ${COPY_UNIT}
     systemctl enable --now ottla`)
 }
 
-/** kafka3 keeps the old unit, under which it is backed up and restored. Replication would hide an empty disk, so each gets a marker. */
+/**
+ * kafka3 is backed up and restored under the old unit, and then only gets a copy of the new one, without a user. Replication would hide an
+ * empty disk, so each gets a marker.
+ */
 async function changeUnits(site: Site): Promise<void> {
   const procedures = [
     [block('upgrading', 'useradd')],
     [block('upgrading', 'npm uninstall')],
-    ['systemctl stop ottla', block('backup', 'diff -r'), block('backup', 'ottla.old'), 'systemctl start ottla'],
+    [
+      'systemctl stop ottla',
+      block('backup', 'diff -r'),
+      block('backup', 'ottla.old'),
+      `${COPY_UNIT}; systemctl daemon-reload; systemctl start ottla`,
+    ],
   ]
   for (const [i, machine] of site.machines.entries()) {
     await machine.run('touch /var/lib/ottla{,-identity}/marker')

@@ -116,6 +116,7 @@ async function runScenario(name: keyof typeof SCENARIOS, options: SiteOptions): 
     )
   } catch (error) {
     for (const { name, logTail } of site.machines) console.error([`${name}:`, ...logTail].join('\n'))
+    console.error('Problems:', await site.query('ottla_problem').catch(String))
     throw error
   }
 }

@@ -95,7 +95,7 @@ export class Site implements AsyncDisposable {
       'cd /tmp; runuser -u postgres -- bash -e',
       `
       ${postgresProgram('initdb')} --no-sync --username admin db && cd db
-      openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=${DATABASE} -addext subjectAltName=DNS:${DATABASE} -keyout server.key -out server.crt
+      openssl req -x509 -days 365 -newkey rsa:2048 -nodes -subj /CN=${DATABASE} -addext subjectAltName=DNS:${DATABASE} -keyout server.key -out server.crt
       printf '%s\\n' 'hostssl all admin samenet trust' 'hostssl all all samenet scram-sha-256' >> pg_hba.conf
       ${postgresProgram('pg_ctl')} start -D . -l log -o '-l -h ${DATABASE} -k /tmp'
       createdb --host /tmp --username admin app`,
