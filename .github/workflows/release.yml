@@ -12,8 +12,25 @@ jobs:
   test:
     uses: ./.github/workflows/test.yml
 
-  npm:
+  # The adapter has its own version. If that was not raised, npm rejects it before anything else is published.
+  adapter:
     needs: test
+    runs-on: ubuntu-24.04
+    environment: release
+    permissions:
+      contents: read
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: package
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
+      - run: npm publish ./ottla-kafkajs-*.tgz --provenance --access public
+
+  npm:
+    needs: adapter
     runs-on: ubuntu-24.04
     environment: release
     permissions:
@@ -30,7 +47,7 @@ jobs:
       - run: npm publish ./ottla-[0-9]*.tgz --provenance --access public
 
   image-and-chart:
-    needs: test
+    needs: adapter
     runs-on: ubuntu-24.04
     environment: release
     permissions:
@@ -55,3 +72,23 @@ jobs:
           IMAGE="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/ottla" yq --inplace '.image.repository = strenv(IMAGE)' deploy/helm/ottla/values.yaml
           helm package deploy/helm/ottla --version "${GITHUB_REF_NAME#v}"
           helm push "ottla-${GITHUB_REF_NAME#v}.tgz" "oci://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
+
+  # The Debian package and the adapter's file for pnpm are in no registry.
+  files:
+    needs: [npm, image-and-chart]
+    runs-on: ubuntu-24.04
+    environment: release
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          pattern: '*package'
+          merge-multiple: true
+      - run: |
+          sha256sum -- *.tgz *.deb > SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" ./*.tgz ./*.deb SHA256SUMS --verify-tag \
+            --notes "See the [changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
+        env:
+          GH_REPO: ${{ github.repository }}
+          GH_TOKEN: ${{ github.token }}

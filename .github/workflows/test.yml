@@ -19,6 +19,9 @@ jobs:
       options: --init --privileged
     steps:
       - uses: actions/checkout@v5
+        with:
+          # The tests of upgrades build earlier releases.
+          fetch-depth: 0
       # The workspace belongs to the runner's user, and the checkout's own exception ends with its step.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
@@ -52,7 +55,9 @@ jobs:
       - run: npm run release -- ${TAG:+"$TAG"}
         env:
           TAG: ${{ github.ref_type == 'tag' && github.ref_name || '' }}
-      - run: mkdir packed && cp ottla-[0-9]*.tgz tests/compat/platforms/smoke.mjs packed
+          DEBFULLNAME: ${{ vars.DEBFULLNAME }}
+          DEBEMAIL: ${{ vars.DEBEMAIL }}
+      - run: mkdir packed && cp ./*.tgz tests/compat/platforms/smoke.mjs packed
       - uses: actions/upload-artifact@v4
         with:
           name: package
@@ -81,6 +86,21 @@ jobs:
           node-version: ${{ matrix.node }}
       - run: echo '{}' > package.json && npm install ./ottla-[0-9]*.tgz && node smoke.mjs
         shell: bash
+
+  debian-package:
+    needs: pack
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: debian-package
+      - run: |
+          sudo apt-get install --yes ./ottla_*.deb
+          sudo systemctl start ottla
+          until ottla topic create greetings; do sleep 1; done
+          echo hello | ottla produce greetings
+          test "$(ottla consume greetings)" = hello
 
   alpine:
     needs: pack

@@ -37,4 +37,4 @@ await build({
   treeshake: { moduleSideEffects: false },
   outputOptions: { comments: false, charset: 'ascii', codeSplitting: false, dynamicImportInCjs: false },
 })
-copyFileSync(join(HERE, '../../LICENSE'), join(HERE, 'dist/LICENSE'))
+for (const name of ['LICENSE', 'NOTICE']) copyFileSync(join(HERE, '../..', name), join(HERE, 'dist', name))

@@ -76,7 +76,9 @@ export const licenses: Rolldown.Plugin = {
   generateBundle(_options, bundle) {
     const modules = Object.values(bundle).flatMap((file) => (file.type === 'chunk' ? file.moduleIds : []))
     const folders = new Set(modules.flatMap((id) => PACKAGE_FOLDER.exec(id)?.[0] ?? []))
-    const byText = Map.groupBy([...folders].toSorted(), licenseOf)
+    const byText = Map.groupBy([...folders].toSorted(), (folder) =>
+      [licenseOf(folder), ...textsOf(folder, /^notice/i)].join('\n'),
+    )
     const texts = Array.from(byText, ([text, users]) => `${users.map(nameOf).join('\n')}\n\n${text}`)
     this.emitFile({ type: 'asset', fileName: 'LICENSES.txt', source: texts.join('\n\n') })
   },
@@ -87,13 +89,14 @@ function nameOf(folder: string): string {
   return `${name} ${version}`
 }
 
+function textsOf(folder: string, names: RegExp): string[] {
+  const files = readdirSync(folder).filter((entry) => names.test(entry))
+  return files.toSorted().map((file) => readFileSync(join(folder, file), 'utf8'))
+}
+
 function licenseOf(folder: string): string {
-  const files = readdirSync(folder).filter((entry) => /^licen[cs]e/i.test(entry))
-  if (files.length > 0)
-    return files
-      .toSorted()
-      .map((file) => readFileSync(join(folder, file), 'utf8'))
-      .join('\n')
+  const texts = textsOf(folder, /^licen[cs]e/i)
+  if (texts.length > 0) return texts.join('\n')
   const readme = readdirSync(folder).find((entry) => /^readme/i.test(entry))
   const [, section] =
     /^#+ licen[cs]e\s+(.*Permission is hereby granted.*)/ims.exec(

@@ -258,6 +258,7 @@ test('the package contains only the build output, the documentation, the deploym
   const others = packed.files.map(({ path }) => path).filter((path) => !isUsual.test(path) && !isEntry.test(path))
   assert.deepEqual(others.toSorted(), [
     'LICENSE',
+    'NOTICE',
     'dist/LICENSES.txt',
     ...['LICENSES.txt', 'icon.svg', 'index.html', 'main.mjs', 'style.css'].map((name) => `dist/pages/${name}`),
     'docs/start/console.png',

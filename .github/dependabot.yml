@@ -1,0 +1,25 @@
+# The packages bundle most of their libraries, and the Debian package bundles Node, so users get their fixes only through a release.
+version: 2
+updates:
+  - package-ecosystem: npm
+    directory: /
+    schedule:
+      interval: weekly
+    cooldown:
+      default-days: 7
+    # A raised range of a peer dependency would break applications.
+    versioning-strategy: increase-if-necessary
+    groups:
+      node:
+        patterns: ['node-linux-*', 'node-darwin-*', 'node-bin-*', 'node-win-*']
+      libraries:
+        update-types: [minor, patch]
+    ignore:
+      - dependency-name: '@ottla/*'
+  - package-ecosystem: github-actions
+    directory: /
+    schedule:
+      interval: monthly
+    groups:
+      actions:
+        patterns: ['*']
