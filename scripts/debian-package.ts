@@ -35,6 +35,7 @@ const FILES: Readonly<Record<string, readonly [source: string, mode: number]>> =
   'lib/systemd/system/ottla.service': ['../ottla.service', 0o644],
   'usr/bin/ottla': ['ottla', 0o755],
   'usr/share/doc/ottla/copyright': ['copyright', 0o644],
+  'usr/share/doc/ottla/NOTICE': ['../../NOTICE', 0o644],
   'usr/share/lintian/overrides/ottla': ['lintian-overrides', 0o644],
   'usr/share/ottla/server.properties': ['server.properties', 0o644],
   [`${LIBRARY}/node`]: [`${NODE}/bin/node`, 0o755],
@@ -65,6 +66,7 @@ export function buildDebianPackage(
     '--prefix',
     library,
     '--ignore-scripts',
+    '--prefer-offline',
     '--no-audit',
     '--no-fund',
     '--loglevel=error',
@@ -79,12 +81,15 @@ export function buildDebianPackage(
   // A tilde sorts before the release.
   const version = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')).version.replaceAll('-', '~')
   const architecture = run('dpkg', '--print-architecture')
+  const ofCommit = (format: string): string => run('git', '-C', ROOT, 'log', '-1', `--format=${format}`)
+  const maintainer = `${process.env['DEBFULLNAME'] || ofCommit('%an')} <${process.env['DEBEMAIL'] || ofCommit('%ae')}>`
   const control = `${read('control')}`
     .replace('@VERSION@', version)
     .replace('@ARCHITECTURE@', architecture)
+    .replace('@MAINTAINER@', () => maintainer)
     .replace('@SIZE@', run('du', '-sk', '.').split('\t')[0]!)
   write('DEBIAN/control', control)
-  const signature = `${/^Maintainer: (.*)/m.exec(control)![1]}  ${run('git', '-C', ROOT, 'log', '-1', '--format=%cD')}`
+  const signature = `${maintainer}  ${ofCommit('%cD')}`
   const changelog = `ottla (${version}) stable; urgency=medium\n\n  * See manual/operate/upgrading.md.\n\n -- ${signature}\n`
   write('usr/share/doc/ottla/changelog.gz', gzipSync(changelog, { level: 9 }))
   write('DEBIAN/md5sums', `${run('find', 'lib', 'usr', '-type', 'f', '-exec', 'md5sum', '{}', '+')}\n`)

@@ -9,7 +9,8 @@ const library = new LazyModule<typeof duckdb>('@duckdb/node-api')
 
 const INSTALL_ADVICE = `Install it beside ottla:
   npm install --global @duckdb/node-api    if ottla is installed globally
-  npm install @duckdb/node-api             if ottla is installed in a project`
+  npm install @duckdb/node-api             if ottla is installed in a project
+For the Debian package, install npm, and add "--prefix /usr/local" to the first command`
 /** Earlier versions of DuckDB have a different format for the syntax tree that `query/` reads. */
 const MAJOR_VERSION_MIN = 2
 /**

@@ -118,6 +118,7 @@ export function loadOptionalPeer<T>(library: LazyModule<T>, { name, user }: { na
     throw new MissingModuleError(`${user} needs the package ${name} (${reason}). Install it beside ottla:
   npm install --global ${name}    if ottla is installed globally
   npm install ${name}             if ottla is installed in a project
+For the Debian package, install npm, and add "--prefix /usr/local" to the first command.
 With npx, put "--package ottla --package ${name}" before the command`)
   }
 }
