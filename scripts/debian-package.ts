@@ -90,7 +90,7 @@ export function buildDebianPackage(
     .replace('@SIZE@', run('du', '-sk', '.').split('\t')[0]!)
   write('DEBIAN/control', control)
   const signature = `${maintainer}  ${ofCommit('%cD')}`
-  const changelog = `ottla (${version}) stable; urgency=medium\n\n  * See manual/operate/upgrading.md.\n\n -- ${signature}\n`
+  const changelog = `ottla (${version}) stable; urgency=medium\n\n  * See /${LIBRARY}/node_modules/ottla/CHANGELOG.md.\n\n -- ${signature}\n`
   write('usr/share/doc/ottla/changelog.gz', gzipSync(changelog, { level: 9 }))
   write('DEBIAN/md5sums', `${run('find', 'lib', 'usr', '-type', 'f', '-exec', 'md5sum', '{}', '+')}\n`)
   run('chmod', '-R', 'u=rwX,go=rX', '.')
