@@ -37,7 +37,7 @@ test('the table has a column for each run, and names a run that did not finish',
     `| event | figure | Ottla, 10,000 partitions | Kafka, 10,000 partitions |
 | --- | --- | --- | --- |
 | kill a leader | unwritable s | 1.2 | 1.2 |
-|  | without the clients' queue, at least s | 0.4 | 0.4 |
+|  | unwritable s, lower bound | 0.4 | 0.4 |
 |  | recovered after s | 60.0 | 60.0 |
 |  | expired brokers, members | 0, 3 | 0, 3 |
 |  | longest turn ms | 80 |  |

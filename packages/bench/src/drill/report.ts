@@ -6,7 +6,7 @@ type Cell<T> = (from: T) => string | undefined
 
 const EVENT_LINES: Readonly<Record<string, Cell<EventFigures>>> = {
   'unwritable s': ({ unwritableMs }) => secondsText(unwritableMs),
-  "without the clients' queue, at least s": ({ unwritableWithoutQueueMs }) => secondsText(unwritableWithoutQueueMs),
+  'unwritable s, lower bound': ({ unwritableWithoutQueueMs }) => secondsText(unwritableWithoutQueueMs),
   'recovered after s': ({ recoveredMs }) => (recoveredMs === null ? undefined : secondsText(recoveredMs)),
   'expired brokers, members': ({ expiredBrokers, expiredMembers }) => `${expiredBrokers}, ${expiredMembers}`,
   'longest turn ms': ({ longestTurnMs }) => (longestTurnMs === null ? undefined : wholeText(longestTurnMs)),
