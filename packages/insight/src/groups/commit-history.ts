@@ -18,6 +18,8 @@ import { isDenied } from '../records/readable-topics.ts'
 export interface Commit {
   readonly atMs: number
   readonly offset: number
+  /** On the oldest retained commit, the time of the first one that has expired. */
+  readonly firstMs?: number
 }
 
 /** The commits of a group, oldest first, keyed by `PARTITION TOPIC`. */
@@ -126,7 +128,10 @@ export class CommitHistory {
 /** Drops expired commits, and downsamples older commits to the last of each minute, which gives the exact lag at whole minutes. */
 export function thinned(commits: Commit[]): Commit[] {
   const newestMs = commits.at(-1)!.atMs
-  while (commits[0]!.atMs < newestMs - HISTORY_MS) commits.shift()
+  while (commits[0]!.atMs < newestMs - HISTORY_MS) {
+    const { atMs, firstMs = atMs } = commits.shift()!
+    commits[0] = { ...commits[0]!, firstMs }
+  }
   const aged = commits.length - RECENT_COMMITS - 1
   const minuteOf = (index: number): number => Math.ceil(commits[index]!.atMs / THINNED_MS)
   if (aged > 0 && minuteOf(aged) === minuteOf(aged + 1)) commits.splice(aged, 1)

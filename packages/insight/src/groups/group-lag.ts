@@ -51,7 +51,7 @@ export interface PartitionLag {
   readonly shrinking: number | null
   /** How far the committed offset has advanced in the last minute. Absent without a commit history. */
   readonly consumedInMinute?: number
-  /** The times of the first and the last commit in the history, which covers an hour. Absent if it has none. */
+  /** The times of the first and the last commit that the history has seen. Absent if there is none. */
   readonly commitTimes?: { readonly firstMs: number; readonly lastMs: number }
   /** The number of offsets after the committed one whose records have been deleted. Absent if there are none. */
   readonly expired?: number
@@ -172,7 +172,7 @@ async function withHealth({ client, memory }: GroupAccess, rows: readonly Commit
       ...fields,
       ...(earlier && {
         consumedInMinute: committed - earlier.offset,
-        commitTimes: { firstMs: commits[0]!.atMs, lastMs: commits.at(-1)!.atMs },
+        commitTimes: { firstMs: commits[0]!.firstMs ?? commits[0]!.atMs, lastMs: commits.at(-1)!.atMs },
       }),
       end: endOffset,
       lag: Math.max(0, lag),

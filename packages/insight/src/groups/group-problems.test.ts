@@ -10,6 +10,7 @@ import { waitUntil } from '../../../../tests/support/wait-until.ts'
 import { lastHour } from '../cluster/last-hour.ts'
 import { ClusterMemory } from '../cluster-memory.ts'
 import type { GroupSummary } from '../views.ts'
+import { type Commit, thinned } from './commit-history.ts'
 import { judgeGroups } from './describe-groups.ts'
 import type { PartitionLag } from './group-lag.ts'
 import { groupProblems, isStuck, leftTopics, withBacklog } from './group-problems.ts'
@@ -172,7 +173,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
 const UNCONSUMED: [event: string, commits: string, left: string][] = [
   ['a change of topic', 'a 0 30, b 0 30, x 31 60', 'ab'],
   ['a change by a slow rollout', 'a 0 40, b 0 40, x 30 60', 'ab'],
-  ['a change of some of the topics', 'a 0 30, b 0 30, x 0 60, y 31 60', 'ab'],
+  ['dead consumers, beside a quiet topic', 'a 0 30, b 0 30, x 0 60, y 40 40', ''],
   ['a change to a topic without records', 'a 0 30, b 0 30', 'ab'],
   ['a change before the history', 'x 0 60', 'ab'],
   ['dead consumers', 'a 0 30, b 0 30, x 0 60, y 19 60', ''],
@@ -190,6 +191,18 @@ for (const [event, commits, left] of UNCONSUMED) {
     assert.deepEqual(leftTopics(new Set('ab'), partitions), new Set(left))
   })
 }
+
+test('the history remembers since when a topic is consumed, so that the page for dead consumers lasts', () => {
+  let commits: Commit[] = []
+  for (let offset = 1; offset < 600; offset++) commits = thinned([...commits, { atMs: offset * 20_000, offset }])
+  assert.equal(commits[0]!.firstMs, 20_000)
+})
+
+test('consumers that died before the history began are not taken for a change of topic', (t) => {
+  const partitions = [{ topic: 'a' }, { topic: 'x', commitTimes: { firstMs: 0, lastMs: 60 * MINUTE_MS } }]
+  t.todo('Dead consumers of one topic of a group can get a ticket instead of a page')
+  assert.deepEqual(leftTopics(new Set('a'), partitions), new Set())
+})
 
 test("the dead consumers of one of a group's topics are an error", async () => {
   await using stack = new AsyncDisposableStack()

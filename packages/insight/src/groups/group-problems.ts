@@ -31,8 +31,8 @@ export function unconsumedTopics(
 const ROLLOUT_MS_MAX = 10 * 60_000
 
 /**
- * Returns the unconsumed topics that the group has left. If it consumed a topic beside all its present ones, for longer than a rollout or
- * for most of that topic's history, then nothing has replaced the topic, and its consumers are taken to be down.
+ * Returns the unconsumed topics that the group has left. If it consumed a topic beside one of its present ones, for longer than a rollout or
+ * for most of that topic's history, then the topic's consumers are taken to be down.
  */
 export function leftTopics(
   unconsumed: ReadonlySet<string>,
@@ -47,9 +47,9 @@ export function leftTopics(
   const starts = [...spans].flatMap(([topic, { firstMs }]) => (unconsumed.has(topic) ? [] : [firstMs]))
   const isDown = (topic: string): boolean => {
     const span = spans.get(topic)
-    if (span === undefined || starts.length === 0) return false
+    if (span === undefined) return false
     const rolloutMs = Math.min(ROLLOUT_MS_MAX, (span.lastMs - span.firstMs) / 2)
-    return starts.every((startMs) => startMs < span.lastMs - rolloutMs)
+    return starts.some((startMs) => startMs < span.lastMs - rolloutMs)
   }
   return new Set(unconsumed.values().filter((topic) => !isDown(topic)))
 }
