@@ -16,6 +16,8 @@ export interface Disk {
    * throws DiskError with code ENOENT. With `readOnly`, writes throw.
    */
   open(path: string, options?: { create?: boolean; readOnly?: boolean }): DiskFile
+  /** Like `open` with `create`, followed by a write at position 0, but in the thread pool, because both can block on an impaired disk. */
+  createFile(path: string, content: Uint8Array): Promise<DiskFile>
   exists(path: string): boolean
   /** The entries of a directory, sorted by name. Throws ENOENT if it is missing. */
   list(path: string): DirectoryEntry[]
@@ -54,6 +56,7 @@ export interface Disk {
 /** A Disk that also has blocking operations. It is used by worker threads, by commands, and during broker startup and shutdown. */
 export interface BlockingDisk extends Disk {
   open(path: string, options?: { create?: boolean; readOnly?: boolean }): BlockingDiskFile
+  createFile(path: string, content: Uint8Array): Promise<BlockingDiskFile>
   /** Like `syncNames`, but blocks. */
   syncDirectory(path: string): void
   /**

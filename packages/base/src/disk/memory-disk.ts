@@ -59,6 +59,17 @@ export class MemoryDisk implements BlockingDisk {
     return new MemoryFileHandle(file, { path, device: this.#device, readOnly, nowMs: () => this.#clock.wallMs() })
   }
 
+  async createFile(path: string, content: Uint8Array): Promise<BlockingDiskFile> {
+    const file = this.open(path, { create: true })
+    try {
+      file.write(content, 0)
+      return file
+    } catch (error) {
+      file.close()
+      throw error
+    }
+  }
+
   exists(path: string): boolean {
     return this.#device.perform('stat', path, () => this.#names.find(path) !== undefined)
   }

@@ -51,6 +51,18 @@ export class NodeDisk implements BlockingDisk {
     return new NodeDiskFile(path, { fd, attempt: this.#attempt })
   }
 
+  createFile(path: string, content: Uint8Array): Promise<BlockingDiskFile> {
+    const { promise, resolve, reject } = deferred<BlockingDiskFile>()
+    fs.open(path, fs.constants.O_RDWR | fs.constants.O_CREAT, PRIVATE, (openError, fd) => {
+      if (openError != null) return reject(diskError('open', path, openError))
+      fs.writeFile(fd, content, (error) => {
+        if (error == null) resolve(new NodeDiskFile(path, { fd, attempt: this.#attempt }))
+        else fs.close(fd, () => reject(diskError('write', path, error)))
+      })
+    })
+    return promise
+  }
+
   exists(path: string): boolean {
     return this.#attempt('look for', path, () => fs.statSync(path, { throwIfNoEntry: false })) !== undefined
   }

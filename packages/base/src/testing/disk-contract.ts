@@ -160,6 +160,17 @@ function names(makeDisk: () => DiskUnderTest): void {
     assert.throws(() => disk.rename(`${root}/x`, `${root}/z`), isError('ENOTEMPTY'))
   })
 
+  test('createFile returns an open file with its content, even if the file exists', async () => {
+    const { disk, root } = makeDisk()
+    for (const content of ['old', 'new']) {
+      const file = await disk.createFile(`${root}/a`, Buffer.from(content))
+      await file.sync()
+      file.close()
+      assert.equal(disk.readFile(`${root}/a`).toString(), content)
+    }
+    await assert.rejects(disk.createFile(`${root}/missing/a`, Buffer.of(1)), isError('ENOENT'))
+  })
+
   test('remove deletes a file, and removeTree deletes a whole directory', async () => {
     const { disk, root } = makeDisk()
     disk.makeDirectory(`${root}/a/b`)

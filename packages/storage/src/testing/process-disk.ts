@@ -75,6 +75,12 @@ export class ProcessDisk implements BlockingDisk {
     return file
   }
 
+  async createFile(path: string, content: Uint8Array): Promise<BlockingDiskFile> {
+    const file = new ProcessFile(this, await this.alive.createFile(path, content))
+    this.#openFiles.add(file)
+    return file
+  }
+
   /** Reports that the event loop blocks on an fsync. */
   blocks(path: string): void {
     this.#onBlockingSync(path)

@@ -70,37 +70,41 @@ export class SyncMeter {
     return probe && Math.max(probe.elapsedMs, this.recentMs ?? 0)
   }
 
-  async #timeProbe(): Promise<ProbeTime | null> {
+  /** Bypasses the queue, so that a probe neither waits for a checkpoint nor counts as progress. */
+  #timeProbe(): Promise<ProbeTime | null> {
+    const { disk } = this.#options
+    const path = `${this.#path}/${PROBE_NAME}`
+    const { promise, resolve } = deferred<ProbeTime | null>()
+    const syncOneBlock = async (): Promise<void> => {
+      // The creation takes several turns of the event loop, so its time counts only if it reaches the limit.
+      const { result: file } = await this.#timed(disk.createFile(path, Buffer.alloc(PROBE_BYTES)), resolve)
+      try {
+        resolve((await this.#timed(file.sync(), resolve)).time)
+      } finally {
+        file.close()
+      }
+    }
+    this.#isProbePending = true
+    void unlessRejected(syncOneBlock().finally(() => disk.removeTree(path))).then(() => {
+      this.#isProbePending = false
+      resolve(null)
+    })
+    return promise
+  }
+
+  /** Calls `onLimit` if the operation is still pending after PROBE_MS_MAX. */
+  async #timed<T>(operation: Promise<T>, onLimit: (time: ProbeTime) => void): Promise<{ result: T; time: ProbeTime }> {
     const { clock, timers } = this.#options
     const startMs = clock.monotonicMs()
-    const limit = deferred<void>()
     let countedMs = 0
+    const time = (): ProbeTime => ({ countedMs, elapsedMs: clock.monotonicMs() - startMs })
     const tick = (): void => {
       countedMs += TICK_MS
       if (countedMs < PROBE_MS_MAX) timer = timers.after(TICK_MS, tick)
-      else limit.resolve()
+      else onLimit(time())
     }
     let timer = timers.after(TICK_MS, tick)
-    this.#isProbePending = true
-    const synced = unlessRejected(this.#syncOneBlock()).finally(() => {
-      this.#isProbePending = false
-      timer.cancel()
-    })
-    const hasFailed = (await Promise.race([synced, limit.promise])) === null
-    return hasFailed ? null : { countedMs, elapsedMs: clock.monotonicMs() - startMs }
-  }
-
-  /** Bypasses the queue, so that a probe neither waits for a checkpoint nor counts as progress. */
-  async #syncOneBlock(): Promise<void> {
-    const { disk } = this.#options
-    const file = disk.open(`${this.#path}/${PROBE_NAME}`, { create: true })
-    try {
-      file.write(Buffer.alloc(PROBE_BYTES), 0)
-      await file.sync()
-    } finally {
-      file.close()
-      disk.remove(file.path)
-    }
+    return { result: await operation.finally(() => timer.cancel()), time: time() }
   }
 }
 

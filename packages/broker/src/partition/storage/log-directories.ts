@@ -24,7 +24,7 @@
  */
 import { dirname, resolve } from 'node:path'
 import { type Random, randomUuid } from '@ottla/base'
-import { type BlockingDisk, type DirectoryLock, type Disk, DiskError, SyncQueue } from '@ottla/base/disk'
+import { type BlockingDisk, type DirectoryLock, type Disk, DiskError, type DiskFile, SyncQueue } from '@ottla/base/disk'
 import type { Uuid } from '@ottla/protocol'
 import {
   isDiskFault,
@@ -224,13 +224,14 @@ export class LogDirectory {
     if (this.isEmptied) {
       throw new DiskError(`The files in "${this.path}" were removed while the broker was running`, 'ENOENT')
     }
-    const file = this.#disk.open(`${this.path}/${PROBE}`, { create: true })
+    const path = `${this.path}/${PROBE}`
+    let file: DiskFile | undefined
     try {
-      file.write(Buffer.alloc(PROBE_BYTES), 0)
+      file = await this.#disk.createFile(path, Buffer.alloc(PROBE_BYTES))
       await this.#syncs.sync(file)
     } finally {
-      file.close()
-      this.#disk.remove(file.path)
+      file?.close()
+      await this.#disk.removeTree(path)
     }
   }
 
