@@ -5,8 +5,7 @@ import { TaskHealth } from '@ottla/base/logging'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import type { Timers } from '@ottla/base/time'
-import { DirectoryMonitor, type DirectoryState, HUNG_MS_MAX } from './directory-state.ts'
-import { conditionOf } from './disk-watch.ts'
+import { DirectoryMonitor } from './directory-state.ts'
 import { CHECK_INTERVAL_MS, SyncMeter } from './sync-meter.ts'
 
 /** `lagMs` delays each timer and each completion, as in a process that waits for a core. */
@@ -54,6 +53,7 @@ function monitored() {
       if (shown() !== before) changes.push(`${shown()} at ${second}`)
       before = shown()
     }
+    await time.settle()
     return changes.join(', ')
   }
   return { run, disk, health }
@@ -122,21 +122,4 @@ test('a slow disk is reported with its directory and its time until it has recov
   assert.match(health.failures()[0]!.message, /"\/data" is slow: an fsync takes 300 ms, against 2 ms/)
   await run(40)
   assert.deepEqual([health.failures(), disk.list('/data')], [[], []])
-})
-
-test('a broker gives up its session only after a long hang of all its directories, or of the copy of the metadata', () => {
-  const almost = HUNG_MS_MAX - 1
-  const cases: [DirectoryState[], stalledMs: number, metadataStalledMs: number, expected: string][] = [
-    [['healthy', 'slow', 'failed'], 0, almost, 'writable, controls'],
-    [['healthy', 'full'], 0, 0, 'impaired, controls'],
-    [['hung', 'healthy'], HUNG_MS_MAX, 0, 'impaired, controls'],
-    [['hung', 'hung'], almost, almost, 'writable'],
-    [['hung', 'hung'], HUNG_MS_MAX, 0, 'hung'],
-    [['healthy', 'full'], 0, HUNG_MS_MAX, 'hung'],
-  ]
-  for (const [states, stalledMs, metadataStalledMs, expected] of cases) {
-    const directories = states.map((state) => ({ state, stalledMs: state === 'hung' ? stalledMs : 0 }))
-    const { state, canControl } = conditionOf(directories, metadataStalledMs)
-    assert.equal(`${state}${canControl ? ', controls' : ''}`, expected)
-  }
 })

@@ -11,6 +11,7 @@ import type { ImpairedReplica, Impairment } from '../../cluster/membership/offli
 import type { DiskState } from '../../cluster/membership/registration.ts'
 import type { LeaderRole } from '../leader/leader-role.ts'
 import type { Partition } from '../partition.ts'
+import type { Damage } from '../partition-reads.ts'
 import type { Partitions } from '../partitions.ts'
 import type { LogDirectory } from '../storage/log-directories.ts'
 import { DamagedReplicas } from './damaged-replicas.ts'
@@ -120,7 +121,8 @@ export class DiskWatch implements Disposable {
     const impaired = partitions.offline().map((key): ImpairedReplica => [...key, 'offline'])
     if (!this.#damaged.isAny && this.#monitors.values().every(({ state }) => state === 'healthy')) return impaired
     for (const partition of partitions.all()) {
-      const impairment = partition.isOffline ? null : this.#impairmentOf(partition)
+      if (partition.isOffline) continue
+      const impairment = impairmentOf(partition, this.#monitors.get(partitions.directoryOf(partition))!)
       if (impairment !== null) impaired.push([partition.topicId, partition.index, impairment])
     }
     return impaired
@@ -128,16 +130,6 @@ export class DiskWatch implements Disposable {
 
   [Symbol.dispose](): void {
     this.#timer?.cancel()
-  }
-
-  #impairmentOf(partition: Partition): Impairment | null {
-    const { state, isDemoted } = this.#monitors.get(this.#options.partitions.directoryOf(partition))!
-    const stage = partition.reads.damage?.stage
-    if (state === 'failed' || stage === 'replaceable') return 'failing'
-    // Where the ISR needs a hung replica, producers would wait for it under any leader.
-    if (state === 'hung' && (!partition.isInIsr || isDispensable(partition))) return 'failing'
-    if (stage === 'local') return 'damaged'
-    return isDemoted ? 'slow' : null
   }
 
   #isCopying(directory: LogDirectory): boolean {
@@ -156,7 +148,25 @@ export class DiskWatch implements Disposable {
   }
 }
 
-function isDispensable({ isInIsr, image, rules }: Partition): boolean {
+/** The part of `Partition` that decides its impairment. */
+interface Replica extends Pick<Partition, 'isInIsr' | 'image'> {
+  readonly rules: Pick<Partition['rules'], 'minInSyncReplicas'>
+  readonly reads: { readonly damage: Pick<Damage, 'stage'> | null }
+}
+
+export function impairmentOf(
+  replica: Replica,
+  { state, isDemoted }: Pick<DirectoryMonitor, 'state' | 'isDemoted'>,
+): Impairment | null {
+  const stage = replica.reads.damage?.stage
+  if (state === 'failed' || stage === 'replaceable') return 'failing'
+  // Where the ISR needs a hung replica, producers would wait for it under any leader.
+  if (state === 'hung' && (!replica.isInIsr || isDispensable(replica))) return 'failing'
+  if (stage === 'local') return 'damaged'
+  return isDemoted ? 'slow' : null
+}
+
+function isDispensable({ isInIsr, image, rules }: Replica): boolean {
   return isInIsr && image.isr.length > requiredInSync(image, rules.minInSyncReplicas)
 }
 

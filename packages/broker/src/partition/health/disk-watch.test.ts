@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Impairment } from '../../cluster/membership/offline-replicas.ts'
+import { LEADER } from '../../testing/partition-fixture.ts'
+import type { Damage } from '../partition-reads.ts'
+import { type DirectoryState, HUNG_MS_MAX } from './directory-state.ts'
+import { conditionOf, impairmentOf } from './disk-watch.ts'
+
+/** The replica is on broker 1, and `min.insync.replicas` is 2. */
+interface Case {
+  readonly state?: DirectoryState
+  readonly isDemoted?: boolean
+  readonly stage?: Damage['stage']
+  readonly isr?: number[]
+}
+
+const CASES: [what: string, given: Case, expected: Impairment | null][] = [
+  ['on a healthy disk', {}, null],
+  ['on a full disk', { state: 'full' }, null],
+  ['on a slow disk that is only reported', { state: 'slow' }, null],
+  ['on a demoted disk', { state: 'slow', isDemoted: true }, 'slow'],
+  ['on a failed disk', { state: 'failed', isr: [1, 2] }, 'failing'],
+  ['on a hung disk', { state: 'hung' }, 'failing'],
+  ['on a hung disk, outside the ISR', { state: 'hung', isr: [2, 3] }, 'failing'],
+  ['on a hung disk, in an ISR that needs it', { state: 'hung', isr: [1, 2] }, null],
+  ['with damage that was just found', { stage: 'found' }, null],
+  ['with damage that all replicas share', { stage: 'shared' }, null],
+  ['with damage of its own', { stage: 'local' }, 'damaged'],
+  ['with damage of its own, on a demoted disk', { stage: 'local', state: 'slow', isDemoted: true }, 'damaged'],
+  ['whose leader has read all that it gives up', { stage: 'replaceable' }, 'failing'],
+]
+
+for (const [what, { state = 'healthy', isDemoted = false, stage, isr = [1, 2, 3] }, expected] of CASES) {
+  test(`a replica ${what} is ${expected ?? 'not impaired'}`, () => {
+    const replica = {
+      isInIsr: isr.includes(1),
+      image: { ...LEADER, replicas: [1, 2, 3], isr },
+      rules: { minInSyncReplicas: 2 },
+      reads: { damage: stage === undefined ? null : { stage } },
+    }
+    assert.equal(impairmentOf(replica, { state, isDemoted }), expected)
+  })
+}
+
+test('a broker gives up its session only after a long hang of all its directories, or of the copy of the metadata', () => {
+  const almost = HUNG_MS_MAX - 1
+  const cases: [DirectoryState[], stalledMs: number, metadataStalledMs: number, expected: string][] = [
+    [['healthy', 'slow', 'failed'], 0, almost, 'writable, controls'],
+    [['healthy', 'full'], 0, 0, 'impaired, controls'],
+    [['hung', 'healthy'], HUNG_MS_MAX, 0, 'impaired, controls'],
+    [['hung', 'hung'], almost, almost, 'writable'],
+    [['hung', 'hung'], HUNG_MS_MAX, 0, 'hung'],
+    [['healthy', 'full'], 0, HUNG_MS_MAX, 'hung'],
+  ]
+  for (const [states, stalledMs, metadataStalledMs, expected] of cases) {
+    const directories = states.map((state) => ({ state, stalledMs: state === 'hung' ? stalledMs : 0 }))
+    const { state, canControl } = conditionOf(directories, metadataStalledMs)
+    assert.equal(`${state}${canControl ? ', controls' : ''}`, expected)
+  }
+})
