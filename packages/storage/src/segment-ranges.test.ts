@@ -169,6 +169,39 @@ test('the headers of a reopened log are checked', async () => {
   assert.deepEqual([lentEnd(reopened), lentEnd(reopened, { offset: 11 })], [null, 20])
 })
 
+const DOUBTS: Record<string, (setup: Awaited<ReturnType<typeof logOf>>) => Promise<Log>> = {
+  'a restart': ({ log, open, fixture }) => fixture.finished(log[Symbol.asyncDispose]()).then(open),
+  'a missing page': async ({ log, sender }) => {
+    sender.isCold = true
+    lentEnd(log, { isChecked: true })
+    sender.isCold = false
+    return log
+  },
+  'a write of another program': async ({ log, fixture }) => {
+    await fixture.time.run(1000)
+    return log
+  },
+}
+
+for (const [name, doubt] of Object.entries(DOUBTS)) {
+  test(`after ${name}, a checked range has only batches whose CRCs a read has checked`, async () => {
+    const setup = await logOf(BATCHES)
+    assert.equal(lentEnd(setup.log, { isChecked: true }), 20)
+    const log = await doubt(setup)
+    setup.flip(10 * BATCH.length + 100)
+    const intact = { isChecked: true, maxBytes: 10 * BATCH.length }
+    const ends: (number | null)[] = []
+    for (const isChecked of [false, true]) {
+      ends.push(lentEnd(log, intact))
+      ;(await setup.fixture.finished(Promise.resolve(log.read(requestOf(log, { isChecked }))))).release()
+    }
+    assert.deepEqual([...ends, lentEnd(log, intact)], [null, null, 10])
+    for (let offset = 0; offset <= 10; offset++)
+      for (const maxBytes of [1, BATCH.length, 1 << 20])
+        assert.ok((lentEnd(log, { isChecked: true, offset, maxBytes }) ?? 0) <= 10, `${maxBytes} bytes at ${offset}`)
+  })
+}
+
 const DEPARTURES: Record<string, (setup: Awaited<ReturnType<typeof logOf>>) => Promise<unknown>> = {
   retention: ({ log }) => log.changes.removeOldest(20),
   compaction: ({ log, fixture }) => compacted(log, fixture),

@@ -4,12 +4,17 @@
  *
  * Every header of a replica's range is checked. A consumer's range skips those that this process has appended or checked, unless it has
  * missed a page in the cache since then (`Segment.checked`).
+ *
+ * A range is sent unread, so its CRCs cannot be checked. With `isChecked`, only the bytes of `Segment.checked` are therefore lent. All others
+ * are read once, which checks their CRCs and adds them.
  */
+import { DiskError } from '@ottla/base/disk'
 import type { FileSender, FileSpan } from '@ottla/base/sending'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
 import { CorruptLogError } from './log-errors.ts'
 import type { LogSegments } from './log-segments.ts'
 import { RangeLease, type ReadRequest } from './read-lease.ts'
+import type { Span } from './segment/batch-search.ts'
 import { type RangeBatches, type RangeLender, readFully } from './segment/lent-ranges.ts'
 import type { OpenSegments } from './segment/open-segments.ts'
 import { findRange } from './segment/range-search.ts'
@@ -42,6 +47,7 @@ export function lendRange(log: LendingLog, request: LendRequest, bytesMin: numbe
   const leaderEpoch = log.leaderEpochs.epochAt(offset)
   const epochEndOffset = log.leaderEpochs.endOffsetFor(leaderEpoch, Infinity)?.endOffset ?? Infinity
   const known = { from: start, to: Math.min(segment.writtenBytes, start + request.maxBytes) }
+  if (request.isChecked && !isIntact(segment, known)) return null
   const isKnown = !request.isReplica && segment.checked?.has(known) === true
   const batches = findRange(
     segment,
@@ -56,6 +62,8 @@ export function lendRange(log: LendingLog, request: LendRequest, bytesMin: numbe
   )
   if (batches === null || batches.length < bytesMin) return null
   const end = batches.position + batches.length
+  // The range may end after `known`, because it begins after `start`, or because its only batch exceeds the limit.
+  if (request.isChecked && segment.checked?.has({ from: start, to: end }) !== true) return null
   segment.recent = true
   segment.markChecked(batches.position, end)
   segment.readEnds ??= new ReadEnds()
@@ -65,7 +73,17 @@ export function lendRange(log: LendingLog, request: LendRequest, bytesMin: numbe
   return new RangeLease(range)
 }
 
-/** Like `FileSender.isCached`. The headers from a missing page on must be checked again. */
+function isIntact(segment: Segment, span: Span): boolean {
+  try {
+    segment.noticeForeignWrite()
+  } catch (error) {
+    if (error instanceof DiskError) return false
+    throw error
+  }
+  return segment.checked?.has(span) === true
+}
+
+/** Like `FileSender.isCached`. The batches from a missing page on must be checked again. */
 export function isCached(segment: Segment, span: FileSpan, sender: FileSender): boolean {
   const wasCached = segment.checked?.has({ from: span.position, to: span.position + span.length }) === true
   if (wasCached ? sender.isStillCached(segment.file, span) : sender.isCached(segment.file, span)) return true

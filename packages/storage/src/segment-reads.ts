@@ -90,6 +90,7 @@ export class SegmentReads {
 
   async #readVerified(segment: Segment, request: ReadRequest): Promise<ReadLease | null> {
     this.#noticeEviction(segment, request)
+    const { changes } = this.#segments
     const { observer, logEndOffset } = this.#state
     const { isChecked = observer?.reads?.isCheckedAt(request.offset) } = request
     const lease = await readSegment(
@@ -100,6 +101,8 @@ export class SegmentReads {
     const doubtful = this.#doubtfulBytes(segment, request, lease)
     try {
       if (doubtful !== null) await segment.verifyChecksums(doubtful)
+      else if (isChecked && lease instanceof BlockLease && changes === this.#segments.changes)
+        segment.markChecked(lease.position, lease.position + lease.bytes)
       return lease
     } catch (error) {
       lease?.release()

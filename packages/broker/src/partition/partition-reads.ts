@@ -122,6 +122,7 @@ export class PartitionReads implements ReadObserver {
       maxBytes,
       minOneBatch,
       isReplica,
+      isChecked: this.isCheckedAt(offset),
       nowMs,
       failed: (error) => this.failed(error),
     })
@@ -129,7 +130,7 @@ export class PartitionReads implements ReadObserver {
     return lease
   }
 
-  /** A range is sent unread, so only its reader sees a wrong CRC. That reader then starts again from the same offset. */
+  /** If checked bytes change unnoticed in the page cache, only their reader sees the damage. It then starts again from the same offset. */
   #checkIfRepeated(offset: number, nowMs: number): void {
     const lent = this.#lent
     if (lent === null || (offset <= lent.last && offset !== lent.first)) {

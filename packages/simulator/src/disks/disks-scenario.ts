@@ -122,6 +122,7 @@ export const DISK_EVENTS = {
   },
   'a corrupt batch': async (run) => {
     run.faulty.add(run.sick)
+    await run.cluster.time.run(1000)
     corrupt(run, [run.sick], (count) => run.random.below(count))
     await run.expectAllRecords('led')
     await run.load(8000 + run.random.below(6000))
@@ -134,6 +135,7 @@ export const DISK_EVENTS = {
   'a corrupt batch on the only replica that has an earlier one': async (run) => {
     const { cluster, client, sick, peer } = run
     for (const id of cluster.ids) run.faulty.add(id)
+    await cluster.time.run(1000)
     const repairs = [corrupt(run, [peer, 3]), corrupt(run, [sick], () => 1)]
     const { log } = cluster
       .broker(sick)
@@ -154,6 +156,7 @@ export const DISK_EVENTS = {
   },
   'a batch that is corrupt on all replicas': async (run) => {
     const { cluster, client } = run
+    await cluster.time.run(1000)
     const repair = corrupt(run, run.state('led').replicas)
     void readValues(client, 'led').catch(() => {})
     await expectNoMove(run, () => run.load(DEMOTION_MS))

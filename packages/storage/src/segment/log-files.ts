@@ -3,6 +3,8 @@ import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base
 import type { Clock } from '@ottla/base/time'
 import type { OpenSegments } from './open-segments.ts'
 
+const CLOCK_ROUNDING_MS = 10
+
 export class LogFiles {
   readonly disk: Disk
   readonly directory: string
@@ -45,6 +47,14 @@ export class LogFiles {
   /** Called after a change of a segment's file, because retention may measure its age by the modification time. Throws DiskError. */
   changed(segment: { readonly logPath: string }): void {
     if (this.#clock?.isCorrected === true) this.disk.setModified(segment.logPath, this.#clock.wallMs())
+  }
+
+  /** Returns the modification time of a file if that is later than the monotonic time `sinceMs`, and otherwise null. Throws DiskError. */
+  modifiedAfter(path: string, sinceMs: number): bigint | null {
+    const stat = this.disk.stat(path)
+    if (stat === null || this.#clock === undefined) return null
+    const elapsedMs = this.#clock.monotonicMs() - sinceMs
+    return stat.modifiedMs > this.#clock.wallMs() - elapsedMs + CLOCK_ROUNDING_MS ? stat.modifiedNs : null
   }
 
   #assertOpen(operation: string, path: string): void {

@@ -89,8 +89,10 @@ export class Segment {
    * segment-read.ts and segment-ranges.ts use it.
    */
   readEnds: ReadEnds | null = null
-  /** The bytes whose batch headers a consumer's range need not check: see segment-ranges.ts. Null until there are some. */
+  /** The bytes that a consumer's range need not check: see segment-ranges.ts. Null until there are some. */
   checked: CheckedSpans | null = null
+  /** The modification time for which `checked` was last discarded. */
+  #foreignWriteNs: bigint | null = null
   /** The number of reads, syncs and scans that need the file open. */
   #pins = 0
   #file: DiskFile | null = null
@@ -253,6 +255,14 @@ export class Segment {
   markChecked(from: number, to: number): void {
     this.checked ??= new CheckedSpans()
     this.checked.add(from, to)
+  }
+
+  /** Discards `checked` if the file has changed after this process last wrote to it. Throws DiskError. */
+  noticeForeignWrite(): void {
+    const modifiedNs = this.#logFiles.modifiedAfter(this.logPath, this.unchangedSinceMs)
+    if (modifiedNs === null || modifiedNs === this.#foreignWriteNs) return
+    this.#foreignWriteNs = modifiedNs
+    this.checked = null
   }
 
   /** Adds the batch at this position of the segment to the header checksums. */

@@ -167,10 +167,29 @@ test('a wrong CRC in a range is found when its reader asks for it again', async 
   }
 })
 
-test('a range with a wrong CRC is not sent', async (t) => {
+test('a batch that has come back corrupt from the disk is not lent', async () => {
+  const sender = new MemoryFileSender()
+  const fixture = await open(sender)
+  corruptFirstBatch(fixture)
+  sender.isCold = true
+  await fetched(fixture, { offset: 5, maxBytes: 1 })
+  sender.isCold = false
+  assert.equal((await fetched(fixture, {})).response.errorCode, errorCode('KAFKA_STORAGE_ERROR'))
+})
+
+test('a batch that another program has overwritten is not lent', async () => {
+  const fixture = await open(new MemoryFileSender())
+  await fixture.log.time.run(1000)
+  assert.ok((await fetched(fixture, {})).isLent)
+  corruptFirstBatch(fixture)
+  assert.equal((await fetched(fixture, {})).response.errorCode, errorCode('KAFKA_STORAGE_ERROR'))
+})
+
+test('a batch that another program has overwritten between two appends is not lent', async (t) => {
   const fixture = await open(new MemoryFileSender())
   corruptFirstBatch(fixture)
+  await fixture.append(10, 1)
   const { response } = await fetched(fixture, {})
-  t.todo('Sendfile can send a corrupt batch although another replica is intact')
+  t.todo('Sendfile can send a corrupt batch that another program has put into the page cache')
   assert.deepEqual(response.records, [])
 })
