@@ -17,6 +17,8 @@ export interface LeaderTransfersOptions {
 
 /** How long a planned change waits for the leaders. The controller's other work, including a failover, waits with it. */
 const PREPARE_MS_MAX = 1000
+/** The same for a leader on a slow disk, whose pending batches wait for several of its fsyncs. */
+const PREPARE_SLOW_MS_MAX = 4000
 
 export class LeaderTransfers {
   /** The waits that ended without the leader's confirmation. */
@@ -31,13 +33,20 @@ export class LeaderTransfers {
   prepare(image: MetadataImage, sets: readonly ChangeSet[]): Promise<unknown> | null {
     const transfers = transfersIn(image, sets)
     if (transfers.size === 0) return null
-    return Promise.all(Array.from(transfers, ([brokerId, partitions]) => this.#prepareLeader(brokerId, partitions)))
+    return Promise.all(
+      Array.from(transfers, ([brokerId, partitions]) => {
+        const slow = image.offlineReplicas.get(brokerId)?.slow?.replicas
+        const isSlow = partitions.some(({ topicId, index }) => slow?.get(topicId)?.has(index))
+        return this.#prepareLeader(brokerId, { partitions, timeoutMs: isSlow ? PREPARE_SLOW_MS_MAX : PREPARE_MS_MAX })
+      }),
+    )
   }
 
-  async #prepareLeader(brokerId: number, partitions: readonly LeaderTransfer[]): Promise<void> {
+  async #prepareLeader(brokerId: number, request: TransferRequest): Promise<void> {
+    const { partitions, timeoutMs } = request
     const { drain, timers, logger } = this.#options
-    const drained = () => drain(brokerId, { partitions, timeoutMs: PREPARE_MS_MAX }).catch(() => false)
-    const isDrained = await withTimeout(drained, { timers, timeoutMs: PREPARE_MS_MAX, onTimeout: () => false })
+    const drained = () => drain(brokerId, request).catch(() => false)
+    const isDrained = await withTimeout(drained, { timers, timeoutMs, onTimeout: () => false })
     if (isDrained) return
     this.undrained.add()
     logger.info(

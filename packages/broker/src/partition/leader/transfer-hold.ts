@@ -8,8 +8,12 @@
 import type { Clock, Timers } from '@ottla/base/time'
 import type { TransferRequest } from '../../cluster/commands/partition-commands.ts'
 
-/** How long batches are held if the leader does not change after all, for example because the controller has failed. */
-const HOLD_MS_MAX = 3000
+/**
+ * For how many timeouts of the drain batches are held if the leader does not change after all, for example because the controller has failed.
+ * A slow disk gets a longer timeout, and also needs longer to store the metadata with the new leader.
+ */
+const HOLD_TIMEOUTS = 3
+const HOLD_MS_MAX = 12_000
 /** The minimum time between the starts of two holds, so that a change that fails again and again does not block the producers. */
 const HOLD_INTERVAL_MS_MIN = 30_000
 const DRAIN_CHECK_MS = 2
@@ -18,6 +22,7 @@ const DRAIN_CHECK_MS = 2
 export class TransferHold {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   #startMs: number | null = null
+  #durationMs = 0
   /** Set once the drain knows its end offset. Until then, a stream of admitted batches with `acks=0` could keep it waiting. */
   isEndKnown = false
 
@@ -26,7 +31,7 @@ export class TransferHold {
   }
 
   get isActive(): boolean {
-    return this.#startMs !== null && this.#clock.monotonicMs() < this.#startMs + HOLD_MS_MAX
+    return this.#startMs !== null && this.#clock.monotonicMs() < this.#startMs + this.#durationMs
   }
 
   /** Whether a new batch must wait. */
@@ -35,10 +40,11 @@ export class TransferHold {
   }
 
   /** Does nothing if the previous hold began recently. */
-  begin(): void {
+  begin(timeoutMs: number): void {
     const nowMs = this.#clock.monotonicMs()
     if (this.#startMs !== null && nowMs < this.#startMs + HOLD_INTERVAL_MS_MIN) return
     this.#startMs = nowMs
+    this.#durationMs = Math.min(HOLD_TIMEOUTS * timeoutMs, HOLD_MS_MAX)
     this.isEndKnown = false
   }
 }
@@ -68,7 +74,7 @@ export async function drainForTransfer(request: TransferRequest, options: DrainO
   const endMs = clock.monotonicMs() + request.timeoutMs
   const drains = request.partitions.flatMap(({ topicId, index, leaderEpoch }) => {
     const partition = partitions.find(topicId, index)
-    return partition?.isLeader === true && partition.leaderEpoch <= leaderEpoch ? [new Drain(partition)] : []
+    return partition?.isLeader === true && partition.leaderEpoch <= leaderEpoch ? [new Drain(partition, request)] : []
   })
   const isWaiting = (drain: Drain): boolean => drain.isPossible && !drain.check()
   for (let left = drains.filter(isWaiting); left.length > 0; left = left.filter(isWaiting)) {
@@ -83,9 +89,9 @@ class Drain {
   /** The end of the batches to wait for, once they are all in the log. The log still grows by coordinators' records and with `acks=0`. */
   #endOffset: number | null = null
 
-  constructor(partition: LedPartition) {
+  constructor(partition: LedPartition, { timeoutMs }: TransferRequest) {
     this.#partition = partition
-    partition.leaderRole?.transferHold.begin()
+    partition.leaderRole?.transferHold.begin(timeoutMs)
   }
 
   /** Whether new batches are held, and the earlier ones can be committed. */
