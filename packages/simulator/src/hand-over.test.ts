@@ -15,7 +15,11 @@ async function fixture({
   ...options
 }: Partial<ClusterOptions> & { isController?: boolean } = {}) {
   const settings = { 'log.disk.reserve.bytes': `${RESERVE_BYTES}`, 'leader.imbalance.check.interval.seconds': '5' }
-  const cluster = await SimulatedCluster.start({ seed: 'hand-over', settings, ...options })
+  const cluster = await SimulatedCluster.start({
+    seed: 'hand-over',
+    ...options,
+    settings: { ...settings, ...options.settings },
+  })
   const { time } = cluster
   const client = await cluster.client()
   const producer = new Producer(client)
@@ -100,7 +104,7 @@ test('a broker that restarts with a full disk is not elected', async () => {
 
 for (const isController of [false, true]) {
   test(`a ${isController ? 'controller' : 'leader'} whose only disk hangs gives up its session, and rejoins afterwards`, async () => {
-    await using w = await fixture({ isController })
+    await using w = await fixture({ isController, settings: { 'slow.disk.demotion.enable': 'false' } })
     const { cluster, time, id, state } = w
     cluster.disk(id).holdSyncs()
     const startMs = time.monotonicMs()
@@ -124,7 +128,7 @@ for (const isController of [false, true]) {
 }
 
 test('a leader that hands over because its disk hangs loses no record with acks=1', async () => {
-  await using w = await fixture({ settings: { 'slow.disk.demotion.enable': 'true' } })
+  await using w = await fixture()
   const { cluster, time, id } = w
   const client = await cluster.client()
   const producer = new Producer(client, { acks: 1 })

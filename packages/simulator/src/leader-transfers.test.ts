@@ -79,8 +79,8 @@ class Transfer implements AsyncDisposable {
   }
 
   /** Starts a producer that pipelines its requests to the first leader, until a batch is rejected or the connection ends. */
-  produce(acks: -1 | 0 | 1): void {
-    this.#loads.push(this.#produce(acks))
+  produce(acks: -1 | 0 | 1, { intervalMs = SEND_INTERVAL_MS } = {}): void {
+    this.#loads.push(this.#produce(acks, intervalMs))
   }
 
   async stopProducers(): Promise<void> {
@@ -105,7 +105,7 @@ class Transfer implements AsyncDisposable {
     return new RawClient(await network.join('producer').connect({ host, port, timeoutMs: 1000 }))
   }
 
-  async #produce(acks: -1 | 0 | 1): Promise<void> {
+  async #produce(acks: -1 | 0 | 1, intervalMs: number): Promise<void> {
     const { time } = this.cluster
     using connection = await this.connect()
     let responses = Promise.resolve()
@@ -124,7 +124,7 @@ class Transfer implements AsyncDisposable {
         if (outcome !== 'NONE') endMs = Math.min(endMs, time.monotonicMs() + 250)
       }
       if (acks !== 0) responses = responses.then(receive)
-      await time.sleep(SEND_INTERVAL_MS)
+      await time.sleep(intervalMs)
     }
     await responses
   }
@@ -158,6 +158,21 @@ for (const [name, operate] of Object.entries(OPERATIONS)) {
       assert.equal(transfer.undrainedCount, 0)
     })
   }
+}
+
+for (const isOnController of [false, true]) {
+  test(`after the demotion of a slow ${isOnController ? 'controller' : 'leader'}, the log has exactly the acknowledged batches`, async () => {
+    await using transfer = await Transfer.start({ isOnController })
+    const { cluster, replicas } = transfer
+    cluster.delaySyncs(replicas[0], () => 1200)
+    for (const acks of [-1, 1] as const) transfer.produce(acks, { intervalMs: 200 })
+    await cluster.time.untilTrue(() => transfer.leader !== replicas[0], 40_000)
+    await cluster.time.run(6000)
+    cluster.delaySyncs(replicas[0], () => 0)
+    await transfer.stopProducers()
+    const acknowledged = transfer.sent.filter(({ outcome }) => outcome === 'NONE').map(({ value }) => value)
+    assert.deepEqual([await transfer.storedValues(), transfer.undrainedCount], [acknowledged.toSorted(), 0])
+  })
 }
 
 test('batches with acks=0 are appended during the hold, and do not prolong it', async () => {

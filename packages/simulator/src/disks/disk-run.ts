@@ -43,7 +43,8 @@ export class DiskRun {
     const cluster = await SimulatedCluster.start({
       seed: trial.seed,
       brokers: RACKS.length,
-      settings: { ...SETTINGS, 'slow.disk.demotion.enable': `${demotes}` },
+      settings: { ...SETTINGS, ...(!demotes && { 'slow.disk.demotion.enable': 'false' }) },
+      hasSendfile: trial.has('sendfile'),
       brokerSettings: trial.has('racks') ? RACKS.map((rack) => ({ 'broker.rack': rack })) : [],
       twoDirectories: trial.has('two-directories') ? [1, 2] : [],
       hasJournal: () => trial.has('journal'),

@@ -170,7 +170,7 @@ export class DirectoryMonitor {
     if (this.#isDemoted) return 'Its replicas leave the ISR where enough others are in sync, and return automatically'
     if (this.#options.mayDemote())
       return 'It delays writes with acks=all, but is not demoted while replicas are being copied'
-    return 'It delays writes with acks=all, unless you set slow.disk.demotion.enable=true'
+    return 'It delays writes with acks=all, because slow.disk.demotion.enable is false'
   }
 
   #logRecovery(task: 'disk-hung' | 'disk-slow'): void {
