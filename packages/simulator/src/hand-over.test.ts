@@ -147,6 +147,30 @@ test('a leader that hands over because its disk hangs loses no record with acks=
   assert.deepEqual([leader, await w.read()], [w.others[0], ['a', ...values]])
 })
 
+test('transactions do not wait for their timeout if the disk of their coordinator or their leader hangs', async () => {
+  await using w = await fixture({ settings: { 'transaction.state.log.num.partitions': '3' } })
+  const { cluster, time, id } = w
+  await w.create('followed', [...w.others, id])
+  const stack = new AsyncDisposableStack()
+  const commits: (() => Promise<unknown>)[] = []
+  // The ids of each topic have three different coordinators.
+  for (const topic of ['t', 'followed']) {
+    for (const number of [1, 2, 3]) {
+      const producer = stack.use(new Producer(stack.use(await cluster.client()), { transactionalId: `${topic}${number}` }))
+      commits.push(() => producer.transaction((one) => one.send(topic, { partition: 0, value: 'b' })))
+    }
+  }
+  const commitAll = () => time.until(Promise.all(commits.map((commit) => commit())))
+  await commitAll()
+  cluster.disk(id).holdSyncs()
+  const startMs = time.monotonicMs()
+  await commitAll()
+  const waitedMs = time.monotonicMs() - startMs
+  cluster.disk(id).releaseSyncs()
+  await time.until(stack.disposeAsync())
+  assert.ok(waitedMs < 15_000, `${waitedMs} ms`)
+})
+
 test('a broker with one hung disk of two hands over, and keeps its session and its sole replicas', async () => {
   await using w = await fixture({ twoDirectories: [1, 2, 3] })
   const { cluster, time, id, state } = w

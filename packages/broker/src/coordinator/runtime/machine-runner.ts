@@ -324,10 +324,12 @@ export class MachineRunner<M extends Machine> {
 
   /** Called by the partition when its high watermark has advanced or when it has stopped, possibly in the middle of an append. */
   wake(): void {
-    const { isLeader, isOffline, highWatermark } = this.#partition
+    const { isLeader, isOffline, highWatermark, leaderRole } = this.#partition
     if (!isLeader || isOffline) return this.end('lost')
     for (const timer of this.#parkedTimers.passed(highWatermark)) this.#deadlines.start(timer)
     this.#parked.passed(highWatermark)
+    // The followers have left for a leader that this broker may not learn of, so the parked requests could only time out.
+    if (leaderRole?.isAbandoned === true) this.#parked.rejectAll('COORDINATOR_NOT_AVAILABLE')
   }
 
   get parkedCount(): number {
