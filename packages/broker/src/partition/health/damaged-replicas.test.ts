@@ -89,6 +89,8 @@ const CASES: [what: string, changes: Conditions[], stages: string][] = [
     [{}, {}, { ...LEFT, unreadable: { 1: 5, 2: 6 } }],
     'local replaceable local',
   ],
+  ['is kept until two others are in sync', [{ isr: [1, 2] }, {}, { isr: [1, 2, 3] }], 'local local replaceable'],
+  ['is kept if another replica leaves the ISR too', [{}, {}, { isr: [2] }], 'local replaceable local'],
   ['is kept without a leader', [{}, {}, { ...LEFT, leader: NO_LEADER }], 'local replaceable local'],
   ['is kept without space for a copy', [{ freeBytes: 99 }, {}], 'local local'],
   ['is kept on a failed disk', [{ isDiskFailed: true }, {}], 'local local'],

@@ -2,7 +2,8 @@
  * Takes each replica that cannot read a batch through the stages of `Damage`: asks whether another replica can, and fetches the log again
  * if the fault persists. log-opener.ts does that as for a lost segment, so the old segments are preserved as `.damaged` files.
  *
- * Invariant: a replica gives up its log only when it is no candidate for leadership, and its leader has read all that it gives up.
+ * Invariant: a replica gives up its log only when it is no candidate for leadership, two others are in sync, and its leader has read
+ * all that it gives up.
  */
 import { NO_LEADER } from '@ottla/metadata'
 import { possibleLeaders } from '../../cluster/controller/partition-change.ts'
@@ -16,6 +17,8 @@ import type { DiskPeers } from './disk-peers.ts'
 const RETRY_CHECKS = 5
 /** A disk that keeps damaging a log must not fill up with its copies. The count starts again with the process. */
 const REFETCHES_MAX = 3
+/** If the only other replica failed during the fetch, even the intact records of this one would be unavailable. */
+const OTHERS_IN_SYNC_MIN = 2
 
 interface DamagedReplicasOptions {
   readonly brokerId: number
@@ -68,19 +71,29 @@ export class DamagedReplicas {
     const wasReplaceable = damage.stage === 'replaceable'
     // The ISR may need the replica for any length of time. Once it has left, the leader reads everything again.
     if (wasReplaceable && possibleLeaders(partition.image).includes(this.#options.brokerId)) return
-    damage.stage =
-      (await this.#hasRoomForCopy(partition)) && (await this.#leaderHasAll(partition, damage)) ? 'replaceable' : 'local'
+    damage.stage = (await this.#isReplaceable(partition, damage)) ? 'replaceable' : 'local'
     if (wasReplaceable && damage.stage === 'replaceable') this.#discard(partition, damage)
   }
 
-  async #isReadableElsewhere({ topicId, index, image }: Partition, { offset }: Damage): Promise<boolean> {
-    const { brokerId, peers } = this.#options
-    const others = image.isr.filter((id) => id !== brokerId)
+  async #isReadableElsewhere(partition: Partition, { offset }: Damage): Promise<boolean> {
+    const { topicId, index } = partition
+    const { peers } = this.#options
+    const others = this.#othersInSync(partition)
     const answers = await Promise.all(others.map((id) => peers.check(id, { topicId, index, offset })))
     return answers.some((answer) => answer !== null)
   }
 
-  async #hasRoomForCopy(partition: Partition): Promise<boolean> {
+  async #isReplaceable(partition: Partition, damage: Damage): Promise<boolean> {
+    const isRedundant = (): boolean => this.#othersInSync(partition).length >= OTHERS_IN_SYNC_MIN
+    if (!isRedundant() || !(await this.#hasSpaceForCopy(partition))) return false
+    return (await this.#leaderHasAll(partition, damage)) && isRedundant()
+  }
+
+  #othersInSync({ image }: Partition): number[] {
+    return image.isr.filter((id) => id !== this.#options.brokerId)
+  }
+
+  async #hasSpaceForCopy(partition: Partition): Promise<boolean> {
     const { partitions } = this.#options
     if (partition.isLeader || !this.#isHosted(partition)) return false
     const directory = partitions.directoryOf(partition)
