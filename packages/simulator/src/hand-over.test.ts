@@ -156,7 +156,9 @@ test('transactions do not wait for their timeout if the disk of their coordinato
   // The ids of each topic have three different coordinators.
   for (const topic of ['t', 'followed']) {
     for (const number of [1, 2, 3]) {
-      const producer = stack.use(new Producer(stack.use(await cluster.client()), { transactionalId: `${topic}${number}` }))
+      const producer = stack.use(
+        new Producer(stack.use(await cluster.client()), { transactionalId: `${topic}${number}` }),
+      )
       commits.push(() => producer.transaction((one) => one.send(topic, { partition: 0, value: 'b' })))
     }
   }
