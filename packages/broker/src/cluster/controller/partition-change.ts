@@ -199,6 +199,15 @@ export function possibleLeaders({ isr, elr = [], lastKnownElr = [] }: PartitionI
 }
 
 /**
+ * Returns the replica that is elected first if the leader fails. An abandoned leader, whose metadata may be stale, sends clients there: that
+ * replica either leads by now, or can redirect them. If it named no broker, some clients would keep asking it until their retries are
+ * exhausted.
+ */
+export function likelySuccessor({ replicas, isr, leader }: PartitionImage): number {
+  return replicas.find((id) => id !== leader && isr.includes(id)) ?? NO_LEADER
+}
+
+/**
  * Returns the partition with only its partition epoch bumped, which fences the leader's earlier requests. A request that is still in flight
  * may list a replica that has since lost records.
  */

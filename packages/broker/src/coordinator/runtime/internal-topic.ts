@@ -11,6 +11,7 @@ import { partitionOfKey } from '@ottla/protocol/persisted/key-partition.ts'
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
 import { independentCount } from '../../cluster/controller/broker-hosts.ts'
 import { automaticTopic } from '../../cluster/controller/internal-topics.ts'
+import { likelySuccessor } from '../../cluster/controller/partition-change.ts'
 import type { Partition } from '../../partition/partition.ts'
 
 export interface InternalTopicOptions {
@@ -73,8 +74,9 @@ export class InternalTopic {
     const { brokerId, partitions } = this.#options
     const topicId = this.image?.id
     if (topicId === undefined || partition?.leader !== brokerId) return partition
+    if (partitions.isOffline(topicId, partition.index)) return undefined
     const isAbandoned = partitions.find(topicId, partition.index)?.leaderRole?.isAbandoned === true
-    return isAbandoned || partitions.isOffline(topicId, partition.index) ? undefined : partition
+    return isAbandoned ? { ...partition, leader: likelySuccessor(partition) } : partition
   }
 
   async #make(): Promise<void> {

@@ -11,6 +11,7 @@ import {
   NO_LEADER,
   type PartitionImage,
 } from '@ottla/metadata'
+import { likelySuccessor } from '../../cluster/controller/partition-change.ts'
 import type { Partitions } from '../../partition/partitions.ts'
 
 /**
@@ -31,7 +32,7 @@ interface Parts {
 export function localPartitionView(parts: Parts, topicId: string, partition: PartitionImage): SeenPartition {
   const { brokerId, partitions } = parts
   const led = partition.leader === brokerId ? partitions.find(topicId, partition.index) : undefined
-  const leader = led?.leaderRole?.isAbandoned === true ? successor(partition, brokerId) : partition.leader
+  const leader = led?.leaderRole?.isAbandoned === true ? likelySuccessor(partition) : partition.leader
   const { offlineReplicas: published, brokers } = parts.image()
   const isOffline = partitions.isOffline(topicId, partition.index)
   if (published.size === 0 && !isOffline) return leader === partition.leader ? partition : { ...partition, leader }
@@ -46,15 +47,6 @@ export function localPartitionView(parts: Parts, topicId: string, partition: Par
   )
   const hasFailed = offline.includes(partition.leader) || offline.includes(leader)
   return { ...partition, leader: hasFailed ? NO_LEADER : leader, failedReplicas }
-}
-
-/**
- * Returns the replica that the controller elects first when this broker's session has expired. That replica is either the leader by now, or
- * can redirect the client. If the response reported no leader, some clients, such as KafkaJS, would retry against this broker until their
- * retries are exhausted.
- */
-function successor({ replicas, isr }: PartitionImage, brokerId: number): number {
-  return replicas.find((id) => id !== brokerId && isr.includes(id)) ?? NO_LEADER
 }
 
 export type LeaderState = 'reachable' | 'unavailable' | 'not on this listener'
