@@ -171,6 +171,13 @@ test('the headers of a reopened log are checked', async () => {
 
 const DOUBTS: Record<string, (setup: Awaited<ReturnType<typeof logOf>>) => Promise<Log>> = {
   'a restart': ({ log, open, fixture }) => fixture.finished(log[Symbol.asyncDispose]()).then(open),
+  'a check of only the headers': async ({ log, sender }) => {
+    sender.isCold = true
+    lentEnd(log)
+    sender.isCold = false
+    assert.equal(lentEnd(log), 20)
+    return log
+  },
   'a missing page': async ({ log, sender }) => {
     sender.isCold = true
     lentEnd(log, { isChecked: true })

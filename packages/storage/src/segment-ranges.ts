@@ -8,13 +8,11 @@
  * A range is sent unread, so its CRCs cannot be checked. With `isChecked`, only the bytes of `Segment.checked` are therefore lent. All others
  * are read once, which checks their CRCs and adds them.
  */
-import { DiskError } from '@ottla/base/disk'
 import type { FileSender, FileSpan } from '@ottla/base/sending'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
 import { CorruptLogError } from './log-errors.ts'
 import type { LogSegments } from './log-segments.ts'
 import { RangeLease, type ReadRequest } from './read-lease.ts'
-import type { Span } from './segment/batch-search.ts'
 import { type RangeBatches, type RangeLender, readFully } from './segment/lent-ranges.ts'
 import type { OpenSegments } from './segment/open-segments.ts'
 import { findRange } from './segment/range-search.ts'
@@ -47,7 +45,7 @@ export function lendRange(log: LendingLog, request: LendRequest, bytesMin: numbe
   const leaderEpoch = log.leaderEpochs.epochAt(offset)
   const epochEndOffset = log.leaderEpochs.endOffsetFor(leaderEpoch, Infinity)?.endOffset ?? Infinity
   const known = { from: start, to: Math.min(segment.writtenBytes, start + request.maxBytes) }
-  if (request.isChecked && !isIntact(segment, known)) return null
+  if (request.isChecked && !segment.isIntact(known)) return null
   const isKnown = !request.isReplica && segment.checked?.has(known) === true
   const batches = findRange(
     segment,
@@ -63,24 +61,16 @@ export function lendRange(log: LendingLog, request: LendRequest, bytesMin: numbe
   if (batches === null || batches.length < bytesMin) return null
   const end = batches.position + batches.length
   // The range may end after `known`, because it begins after `start`, or because its only batch exceeds the limit.
-  if (request.isChecked && segment.checked?.has({ from: start, to: end }) !== true) return null
+  if (segment.checked?.has({ from: batches.position, to: end }) !== true) {
+    if (request.isChecked) return null
+    segment.markHeadersChecked(batches.position, end)
+  }
   segment.recent = true
-  segment.markChecked(batches.position, end)
   segment.readEnds ??= new ReadEnds()
   segment.readEnds.ended(offset, { offset: batches.endOffset, position: end })
   const range = ranges.lend(segment, batches, lenderOf(log, { segment, batches, request }))
   range.cachedMs = request.nowMs
   return new RangeLease(range)
-}
-
-function isIntact(segment: Segment, span: Span): boolean {
-  try {
-    segment.noticeForeignWrite()
-  } catch (error) {
-    if (error instanceof DiskError) return false
-    throw error
-  }
-  return segment.checked?.has(span) === true
 }
 
 /** Like `FileSender.isCached`. The batches from a missing page on must be checked again. */

@@ -49,12 +49,19 @@ export class LogFiles {
     if (this.#clock?.isCorrected === true) this.disk.setModified(segment.logPath, this.#clock.wallMs())
   }
 
-  /** Returns the modification time of a file if that is later than the monotonic time `sinceMs`, and otherwise null. Throws DiskError. */
+  /** Returns the modification time of a file if that is known to be later than the monotonic time `sinceMs`, and otherwise null. */
   modifiedAfter(path: string, sinceMs: number): bigint | null {
-    const stat = this.disk.stat(path)
-    if (stat === null || this.#clock === undefined) return null
+    if (this.#clock === undefined) return null
     const elapsedMs = this.#clock.monotonicMs() - sinceMs
-    return stat.modifiedMs > this.#clock.wallMs() - elapsedMs + CLOCK_ROUNDING_MS ? stat.modifiedNs : null
+    const limitMs = this.#clock.wallMs() - elapsedMs + CLOCK_ROUNDING_MS
+    try {
+      // The inode of an open file is in memory, so this does not wait for the disk.
+      const stat = this.disk.stat(path)
+      return stat !== null && stat.modifiedMs > limitMs ? stat.modifiedNs : null
+    } catch (error) {
+      if (error instanceof DiskError) return null
+      throw error
+    }
   }
 
   #assertOpen(operation: string, path: string): void {

@@ -91,6 +91,7 @@ export class Segment {
   readEnds: ReadEnds | null = null
   /** The bytes that a consumer's range need not check: see segment-ranges.ts. Null until there are some. */
   checked: CheckedSpans | null = null
+  #hasUncheckedCrcs = false
   /** The modification time for which `checked` was last discarded. */
   #foreignWriteNs: bigint | null = null
   /** The number of reads, syncs and scans that need the file open. */
@@ -257,12 +258,20 @@ export class Segment {
     this.checked.add(from, to)
   }
 
-  /** Discards `checked` if the file has changed after this process last wrote to it. Throws DiskError. */
-  noticeForeignWrite(): void {
-    const modifiedNs = this.#logFiles.modifiedAfter(this.logPath, this.unchangedSinceMs)
-    if (modifiedNs === null || modifiedNs === this.#foreignWriteNs) return
-    this.#foreignWriteNs = modifiedNs
+  markHeadersChecked(from: number, to: number): void {
+    this.markChecked(from, to)
+    this.#hasUncheckedCrcs = true
+  }
+
+  /** Whether the CRCs of these bytes need no check. Discards `checked` if it lacks CRCs, or if another program has changed the file. */
+  isIntact(span: Span): boolean {
+    if (this.checked?.has(span) !== true) return false
+    const modifiedNs = this.#logFiles.modifiedAfter(this.logPath, this.unchangedSinceMs) ?? this.#foreignWriteNs
+    if (modifiedNs === this.#foreignWriteNs && !this.#hasUncheckedCrcs) return true
     this.checked = null
+    this.#foreignWriteNs = modifiedNs
+    this.#hasUncheckedCrcs = false
+    return false
   }
 
   /** Adds the batch at this position of the segment to the header checksums. */
