@@ -256,9 +256,11 @@ export class PartitionReads implements ReadObserver {
     const nowMs = this.#clock.monotonicMs()
     if (this.#failureLoggedMs !== null && nowMs - this.#failureLoggedMs < FAILURE_INTERVAL_MS) return
     this.#failureLoggedMs = nowMs
-    const { topicName: topic, index: partition } = this.#partition
+    const { topicName: topic, index: partition, image } = this.#partition
+    const needsReplica = this.#damage !== null && image.replicas.length === 2
+    const remedy = `${remedyFor(error)}${needsReplica ? ', and add a third replica, so that this one is fetched again' : ''}`
     this.#logger.error(
-      `Cannot read records from a partition, so its consumers are blocked unless another replica takes over. ${remedyFor(error)}`,
+      `Cannot read records from a partition, so its consumers are blocked unless another replica takes over. ${remedy}`,
       {
         event: 'partition.read-failed',
         ...(this.#damage !== null && this.#task),
