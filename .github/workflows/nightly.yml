@@ -43,6 +43,17 @@ jobs:
       - run: npm ci
       - run: npm run mutation -- --changed "$(git rev-list -1 --before=yesterday HEAD)" --sample 3000 --minutes 45
 
+  site:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+      - run: npm run site:build
+      - uses: actions/upload-artifact@v4
+        with:
+          name: site
+          path: site/dist
+
   programs:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
