@@ -68,6 +68,7 @@ export {
   GROUP_RESOURCE_KEYS,
   LINK_RESOURCE_KEYS,
   TOPIC_KEYS,
+  topicSettingsWith,
 } from './tables.ts'
 export {
   ATTACHMENT,

@@ -9,7 +9,7 @@ import { SERVER_KEYS } from './broker-keys-server.ts'
 import type { ConfigKey } from './key.ts'
 import { OTTLA_BROKER_KEYS } from './ottla-keys.ts'
 import { CLIENT_METRICS_KEYS, GROUP_KEYS, LINK_KEYS } from './resource-keys.ts'
-import { KAFKA_TOPIC_KEYS, OTTLA_TOPIC_KEYS, type TopicKey } from './topic-keys.ts'
+import { KAFKA_TOPIC_KEYS, OTTLA_TOPIC_KEYS, type TopicKey, type TopicTrait } from './topic-keys.ts'
 
 export type KeyTable<Key extends ConfigKey = ConfigKey> = ReadonlyMap<string, Key>
 
@@ -35,6 +35,11 @@ export const BROKER_KEYS: KeyTable = tableOf(
 export const BROKER_DYNAMIC_ONLY_KEYS: KeyTable = tableOf(DYNAMIC_ONLY_KEYS)
 
 export const TOPIC_KEYS: KeyTable<TopicKey> = tableOf(KAFKA_TOPIC_KEYS, OTTLA_TOPIC_KEYS)
+
+/** The names of the topic settings whose rows declare the trait. */
+export function topicSettingsWith(trait: TopicTrait): string[] {
+  return [...TOPIC_KEYS.values()].filter(({ traits }) => traits.includes(trait)).map(({ name }) => name)
+}
 
 export const GROUP_RESOURCE_KEYS: KeyTable = tableOf(GROUP_KEYS)
 

@@ -5,12 +5,6 @@ import type { TopicImage } from '@ottla/metadata'
 import { ZERO_UUID } from '@ottla/protocol'
 import { DEFAULT_PREFIX, MIRRORED_DEFAULTS } from '../cluster/controller/topic-defaults.ts'
 
-/**
- * The settings that are never copied, because they depend on the cluster's brokers and not on the topic. Deletion protection is also
- * excluded, because it would block the link's own changes.
- */
-const OF_BROKERS = /^(diskless|mirror|remote|local)\.|throttled\.replicas$|^(preallocate|deletion\.protection)$/
-
 /** Before Kafka 3.6, this setting limits timestamps in both directions. Until 4.0, it applies to a direction that has no limit of its own. */
 const TIMESTAMP_DIFFERENCE = 'message.timestamp.difference.max.ms'
 const TIMESTAMP_LIMITS = ['message.timestamp.after.max.ms', 'message.timestamp.before.max.ms']
@@ -20,7 +14,7 @@ const WITHOUT_EFFECT = /throttled\.replicas$|^(preallocate|message\.format\.vers
 
 /** Whether a mirror gets this setting if its source topic sets it. */
 export function isCopiedIfSet(name: string): boolean {
-  return !OF_BROKERS.test(name)
+  return TOPIC_KEYS.get(name)?.traits.includes('local') !== true
 }
 
 export interface MirrorSettings {
@@ -44,7 +38,7 @@ export function mirrorSettings(entries: readonly ConfigEntry[], defaults: Cluste
   const adjustments: string[] = []
   for (const { name, value, source } of withTimestampLimits(entries)) {
     if (value === null || (source !== 'topic' && !MIRRORED_DEFAULTS.has(name))) continue
-    const key = OF_BROKERS.test(name) ? undefined : TOPIC_KEYS.get(name)
+    const key = isCopiedIfSet(name) ? TOPIC_KEYS.get(name) : undefined
     const valid = key === undefined ? null : nearestValid(key, value)
     if (source !== 'topic' && valid !== null) {
       const here = defaults.get(name)
@@ -111,7 +105,7 @@ export function settingChanges(
   wanted: Readonly<Record<string, string>>,
 ): ConfigChange[] {
   const gone = [...own.keys()].filter(
-    (name) => wanted[name] === undefined && !OF_BROKERS.test(name) && name !== MIN_IN_SYNC,
+    (name) => wanted[name] === undefined && isCopiedIfSet(name) && name !== MIN_IN_SYNC,
   )
   const set = Object.entries(wanted).filter(([name, value]) => own.get(name) !== value)
   return [

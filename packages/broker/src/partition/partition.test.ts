@@ -10,6 +10,7 @@ import { LEADER, PartitionFixture } from '../testing/partition-fixture.ts'
 import { OutOfSpaceError } from './follower/followed-partition.ts'
 import { rejectBatch } from './leader/batch-validation.ts'
 import type { ExpiredAppends } from './leader/expired-appends.ts'
+import type { AppendEvents } from './leader/leader-appends.ts'
 import { sentBatchOf } from './leader/rejected-batches.ts'
 import type { DisklessRecords, StoringBatch } from './remote/diskless-records.ts'
 import type { RemoteRecords } from './remote/remote-records.ts'
@@ -701,7 +702,7 @@ test('expired appends are counted until the retention changes, and new settings 
   } as ExpiredAppends
   const one = await PartitionFixture.open({
     rules: rulesOf({ 'retention.ms': '1000' }),
-    cluster: { appendEvents: { expired } },
+    cluster: { appendEvents: { expired } as AppendEvents },
   })
   one.partition.configure(rulesOf({ 'retention.ms': '1000' }), { ...one.parts.settings, writeCaching: true })
   assert.equal(one.partition.log.isCaching, true)

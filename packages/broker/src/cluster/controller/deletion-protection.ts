@@ -2,7 +2,7 @@
  * Pure checks for the topic setting `deletion.protection`. An operator must disable the setting in a separate step before the topic's
  * records can be deleted.
  */
-import { isTieringWanted } from '@ottla/config'
+import { isTieringWanted, topicSettingsWith } from '@ottla/config'
 import type { TopicImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 
@@ -10,7 +10,7 @@ type Values = ReadonlyMap<string, string>
 type Settings = Pick<TopicImage, 'configs' | 'defaults'>
 
 const SETTING = 'deletion.protection'
-const RETENTION_SETTINGS = ['cleanup.policy', 'retention.ms', 'retention.bytes', 'retention.time.basis']
+const RETENTION_SETTINGS = topicSettingsWith('protected')
 
 export function isProtected({ configs, defaults }: Settings): boolean {
   return (configs.get(SETTING) ?? defaults?.get(SETTING))?.trim().toLowerCase() === 'true'

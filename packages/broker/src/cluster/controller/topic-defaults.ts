@@ -2,7 +2,7 @@
  * Pure functions that decide a topic's own defaults (`TopicImage.defaults`). Invariant: a topic's overrides contain only what a client has
  * written, and a request that omits a setting never removes a safeguard that the cluster has chosen.
  */
-import { type BrokerConfig, canonical, TOPIC_KEYS, TopicConfig, violation } from '@ottla/config'
+import { type BrokerConfig, canonical, TOPIC_KEYS, TopicConfig, topicSettingsWith, violation } from '@ottla/config'
 import type { MetadataImage, TopicImage } from '@ottla/metadata'
 import type { ConfigChange } from '../commands/controller-client.ts'
 import { defaultReplicas, replicationDefaults } from './default-replicas.ts'
@@ -28,19 +28,7 @@ export const SAFEGUARD_CHANGES = Array.from(
  * its source retains, nor reject records that its source accepts. So until its promotion, it has its source's defaults for them, whatever
  * happens to the defaults of this cluster.
  */
-export const MIRRORED_DEFAULTS: ReadonlySet<string> = new Set([
-  'cleanup.policy',
-  'compression.type',
-  'delete.retention.ms',
-  'max.compaction.lag.ms',
-  'max.message.bytes',
-  'message.timestamp.after.max.ms',
-  'message.timestamp.before.max.ms',
-  'message.timestamp.type',
-  'min.compaction.lag.ms',
-  'retention.bytes',
-  'retention.ms',
-])
+export const MIRRORED_DEFAULTS: ReadonlySet<string> = new Set(topicSettingsWith('mirrored'))
 
 /** Returns the defaults that the changes set, by the names of their settings. Any other name with the prefix is an unknown setting. */
 export function requestedDefaults(changes: readonly ConfigChange[], { isMirror }: { isMirror: boolean }): Values {

@@ -9,7 +9,7 @@
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { bytesSource, hasFailed } from '@ottla/base/objects'
 import type { Clock } from '@ottla/base/time'
-import { type BrokerConfig, isTieringWanted, TopicConfig } from '@ottla/config'
+import { type BrokerConfig, isTieringWanted, TopicConfig, topicSettingsWith } from '@ottla/config'
 import { folderOf, type MetadataImage, type TopicImage, type Uuid } from '@ottla/metadata'
 import {
   DESCRIPTOR_NAME,
@@ -37,15 +37,7 @@ export interface TopicCatalogOptions {
 /** The interval at which descriptors that were lost or overwritten are detected and rewritten. */
 const AUDIT_INTERVAL_MS = 3_600_000
 const RETRY_MS = 30_000
-const DEFAULTED = [
-  'compression.type',
-  'local.retention.bytes',
-  'local.retention.ms',
-  'max.message.bytes',
-  'message.timestamp.type',
-  'retention.bytes',
-  'retention.ms',
-]
+const DEFAULTED = topicSettingsWith('attached')
 const REMOVED = 'removed'
 
 export class TopicCatalog {
