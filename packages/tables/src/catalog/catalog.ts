@@ -23,6 +23,8 @@ export interface Catalog {
   commit(name: string, base: TableVersion, change: Change): Promise<TableVersion | null>
   /** Finishes what a commit does after its atomic step, in case its writer was killed there. */
   repair?(name: string): Promise<void>
+  /** The other tables of the namespace that have this UUID, and so share files with the table. `register_table` creates them. */
+  copiesOf?(table: { readonly name: string; readonly uuid: string }, signal?: AbortSignal): Promise<TableMetadata[]>
   /** Where the table's metadata is, if that must also be its `location`. */
   locationOf?(name: string): string
 }

@@ -19,7 +19,7 @@ function catalogOf(replies: Reply[], warehouse?: string) {
     return { status, body: JSON.stringify(json) }
   }
   const client = new RestClient({ url: 'https://catalog.test' }, { http, clock: new FakeTime() })
-  return { paths, bodies, catalog: new RestCatalog(client, { namespace: 'a.b', warehouse }) }
+  return { paths, bodies, catalog: new RestCatalog(client, { namespace: 'a.b', warehouse, clock: new FakeTime() }) }
 }
 
 const CONFIG: Reply = [200, { defaults: {} }]

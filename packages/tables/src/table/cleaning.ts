@@ -1,6 +1,7 @@
 /**
  * Expires snapshots, and then sweeps: it deletes the files that Ottla wrote, that no snapshot reaches, and that no writer can commit any
  * more. Those are the files of expired snapshots, whoever has expired them, and those of failed commits and killed writers.
+ * The snapshots of the table's registered copies keep their files too.
  */
 import { hasFailed } from '@ottla/base/objects'
 import { DAY_MS } from '@ottla/base/time'
@@ -65,10 +66,14 @@ async function sweep(
     source,
   }: { metadata: TableMetadata; expired: readonly Snapshot[]; source: TableMetadata | undefined },
 ): Promise<number> {
-  const { storage, clock } = table.ports
+  const { catalog, storage, clock, signal } = table.ports
   const visited = new Set<string>()
   // If any file of a kept snapshot cannot be read, nothing is deleted.
   const reached = await namesIn(table, metadata.snapshots, { visited, mayBeAbsent: false })
+  const copies = (await catalog.copiesOf?.({ name: table.name, uuid: metadata['table-uuid'] }, signal)) ?? []
+  // A copy may have been registered from metadata whose oldest snapshots were already swept.
+  const ofCopies = copies.flatMap((copy) => copy.snapshots)
+  for (const name of await namesIn(table, ofCopies, { visited, mayBeAbsent: true })) reached.add(name)
   const released = await namesIn(table, expired, { visited, mayBeAbsent: true })
   const facts = { table: metadata, source, reached, released }
   let deleted = 0

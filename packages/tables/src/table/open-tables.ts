@@ -62,6 +62,7 @@ async function catalogOf(options: TablesOptions): Promise<{ catalog: Catalog; st
     const catalog = new RestCatalog(new RestClient(access, { http, clock }), {
       ...access,
       warehouse: name || undefined,
+      clock,
     })
     return { catalog, storage: new Storage(openStore, storeOptions) }
   }

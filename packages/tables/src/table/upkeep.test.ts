@@ -211,15 +211,91 @@ test('a table is not written under a second name, until its property has that na
   assert.deepEqual(await lake.rows('copy'), [0, 1])
 })
 
-test("a sync does not delete the files of its table's registered copy", async (t) => {
-  const { lake, table } = await filled(3, 'REST catalog')
-  lake.server.tables.set('copy', lake.server.tables.get('orders')!)
+/** Merges the table's files, and sweeps those that were merged. */
+async function maintainForDays(lake: Lake, table: TopicTable): Promise<void> {
   for (let round = 0; round < 2; round++) {
     lake.nowMs += 2 * DAY_MS
     await table.maintain(mergeFiles)
   }
-  t.todo('A registered copy of a table loses files')
-  assert.deepEqual(await lake.rows('copy').catch(String), [0, 1, 2])
+}
+
+test('the sweep keeps the files of registered copies, until they are dropped', async () => {
+  const { lake, table } = await filled(0, 'REST catalog')
+  const { tables } = lake.server
+  for (const name of [...'abcdefgh', 'second']) await (await lake.tables()).open(name, OPEN)
+  for (const copy of ['first', 'second']) {
+    for (let commit = 0; commit < 2; commit++) await table.append(await lake.prepare(table, 2, (at) => at % 2 === 1))
+    tables.set(copy, tables.get('orders')!).set(`${copy}_rejected`, tables.get('orders_rejected')!)
+    await maintainForDays(lake, table)
+  }
+  const rows = ['first', 'first_rejected', 'second', 'second_rejected'].map((name) => lake.rows(name).then(String))
+  assert.deepEqual(await Promise.all(rows), ['0,2', '1,3', '0,2,4,6', '1,3,5,7'])
+
+  tables.delete('first')
+  tables.delete('second')
+  await lake.edit(() => ({ 'last-sequence-number': 2 * PENDING_COMMITS_MAX }))
+  await maintainForDays(lake, table)
+  assert.equal((await lake.keys('orders/data')).length, (await lake.entries(await lake.table())).length)
+})
+
+test('a copy whose files are already gone does not stop the sweep', async () => {
+  const { lake, table } = await filled(3, 'REST catalog')
+  const old = lake.server.tables.get('orders')!
+  await maintainForDays(lake, table)
+  lake.server.tables.set('copy', old)
+  await lake.add(table, 3)
+  await maintainForDays(lake, table)
+  assert.equal((await lake.keys('orders/data')).length, 2)
+})
+
+test('a denied or broken table of another owner does not stop the sweep, but an outage or an unreadable copy does', async () => {
+  const cases = [
+    ['tables', 403, 'swept'],
+    ['other', 403, 'swept'],
+    ['other', 404, 'swept'],
+    ['other', 500, 'swept'],
+    ['tables', 503, 'kept'],
+    ['other', 503, 'kept'],
+    ['copy', 403, 'kept'],
+    ['copy', 500, 'kept'],
+  ] as const
+  for (const [path, status, expected] of cases) {
+    const lake = new Lake('REST catalog')
+    let fails = false
+    const tables = await lake.tables({
+      http: async (request) =>
+        fails && request.url.pathname.endsWith(path) ? { status, body: '{}' } : await lake.server.http(request),
+    })
+    await tables.open('other', OPEN)
+    const table = await tables.open('orders', OPEN)
+    lake.server.tables.set('copy', lake.server.tables.get('orders')!)
+    await maintainForDays(lake, table)
+    await lake.add(table, 3)
+    fails = true
+    const outcome = await maintainForDays(lake, table).then(
+      () => 'swept',
+      () => 'kept',
+    )
+    const files = (await lake.keys('orders/data')).length
+    assert.deepEqual([outcome, files], [expected, expected === 'swept' ? 1 : 4], `${path} ${status}`)
+  }
+})
+
+test('the sweeps of several tables share what they have read of the other tables', async () => {
+  const lake = new Lake('REST catalog')
+  const tables = await lake.tables()
+  const opened = [await tables.open('a', OPEN), await tables.open('b', OPEN), await tables.open('c', OPEN)]
+  lake.nowMs += DAY_MS
+  for (const table of opened) await table.maintain(mergeFiles)
+  assert.equal(lake.server.requests.filter(({ url }) => url.searchParams.has('snapshots')).length, 3)
+})
+
+test('the sweep keeps the files of a copy in another catalog', async (t) => {
+  const { lake, table } = await filled(3)
+  const registered = currentSnapshot(await lake.metadata())!
+  await maintainForDays(lake, table)
+  t.todo('A copy of a table in another catalog or namespace loses files')
+  assert.deepEqual(await lake.rows('orders', registered).catch(String), [0, 1, 2])
 })
 
 test('snapshots expire again after a clock that was ahead is corrected', async (t) => {

@@ -65,7 +65,10 @@ export class Lake {
     this.#isRest = kind === 'REST catalog'
     const ports = { storage: new Storage(async () => this.store), clock: this.clock, random: seededRandom('engine') }
     const catalog = this.#isRest
-      ? new RestCatalog(new RestClient(CATALOG, { http: this.server.http, clock: this.clock }), CATALOG)
+      ? new RestCatalog(new RestClient(CATALOG, { http: this.server.http, clock: this.clock }), {
+          ...CATALOG,
+          clock: this.clock,
+        })
       : new WarehouseCatalog(WAREHOUSE, ports)
     ports.storage.addRoot(WAREHOUSE)
     this.#ports = { ...ports, catalog, timers: TIMERS }
