@@ -137,20 +137,25 @@ test('an import needs force=true to give an id that a consumer may have cached t
   await imported(':.us:loans-value', 'book')
 })
 
-test('a running consumer does not decode with the cached schema of another context under a custom subject', async (t) => {
-  await using cluster = await TestCluster.start()
-  await using kafka = new Kafka({ brokers: cluster.bootstrap })
-  const connect = (path = '') => kafka.registry({ url: `${cluster.registryUrl}${path}` })
-  const part = { topic: 'orders', part: 'value' as const, headers: [] }
-  const options = { subject: () => 'custom' }
-  const running = (await connect()).avro(undefined, options)
-  const first = (await (await connect()).avro(order('buyer'), options).encode({ buyer: 'Ann' }, part)) as Buffer
-  assert.deepEqual(await running.decode(first, part), { buyer: 'Ann' })
+for (const subjects of [
+  ['custom', 'custom'],
+  ['ours', 'theirs'],
+]) {
+  test(`a running consumer does not decode with the cached schema of another context, with the subjects ${subjects}`, async (t) => {
+    await using cluster = await TestCluster.start()
+    await using kafka = new Kafka({ brokers: cluster.bootstrap })
+    const connect = (path = '') => kafka.registry({ url: `${cluster.registryUrl}${path}` })
+    const part = { topic: 'orders', part: 'value' as const, headers: [] }
+    const [ours, theirs] = subjects.map((name) => ({ subject: () => name }))
+    const running = (await connect()).avro(undefined, ours)
+    const first = (await (await connect()).avro(order('buyer'), ours).encode({ buyer: 'Ann' }, part)) as Buffer
+    assert.deepEqual(await running.decode(first, part), { buyer: 'Ann' })
 
-  const inContext = await connect('/contexts/.eu')
-  const second = (await inContext.avro(order('book'), options).encode({ book: 'Emma' }, part)) as Buffer
-  assert.deepEqual(await inContext.avro(undefined, options).decode(second, part), { book: 'Emma' })
-  t.todo('A running consumer keeps a cached schema when two contexts write one id to its topic')
-  const decoded = await (async () => await running.decode(second, part))().catch(() => null)
-  assert.notDeepEqual(decoded, { buyer: 'Emma' })
-})
+    const inContext = await connect('/contexts/.eu')
+    const second = (await inContext.avro(order('book'), theirs).encode({ book: 'Emma' }, part)) as Buffer
+    assert.deepEqual(await inContext.avro(undefined, theirs).decode(second, part), { book: 'Emma' })
+    if (subjects[0] !== subjects[1]) t.todo('Unrelated subjects of two contexts can write one id to a topic')
+    const decoded = await (async () => JSON.stringify(await running.decode(second, part)))().catch(String)
+    assert.match(decoded, subjects[0] === subjects[1] ? /"book":"Emma"/ : /the registry has no schema/)
+  })
+}

@@ -144,8 +144,8 @@ test('produce and SQL queries resolve schema ids and references in the topic’s
   await using own = await TestCluster.start()
   const run = (args: string[], input = '') => ottlaAt(own.bootstrap)(args, { files, file: input })
   await run(['schema', 'register', 'point', file('yx.avsc', avro({ y: 'int', x: 'int' }))])
-  await run(['schema', 'register', ':.eu:point', file('xy.avsc', avro({ x: 'int', y: 'int' }))])
-  await run(['schema', 'register', ':.eu:points-value', '/xy.avsc'])
+  await run(['schema', 'register', ':.eu:points-value', file('xy.avsc', avro({ x: 'int', y: 'int' }))])
+  await run(['schema', 'register', ':.eu:point', '/xy.avsc'])
   const json = '{"x":1,"y":2}\n'
   await run(['produce', 'points', '--schema', '1'], json)
   assert.equal(await run(['consume', 'points', '--decode']), json)

@@ -10,7 +10,8 @@ test('a lookup by id ignores an alias, even if another context has that id under
   const id = await registry.register('old', avro('P', 'x', 'y'))
   await registry.register('new', avro('P', 'x', 'y', 'z?'))
   await registry.ok('PUT /config/old', { alias: 'new' })
-  assert.equal(await registry.register(':.eu:new', avro('P', 'y', 'x')), id)
+  await registry.ok('PUT /mode/:.eu:new', { mode: 'IMPORT' })
+  await registry.register(':.eu:new', { ...avro('P', 'y', 'x'), id })
   assert.equal((await registry.ok(`GET /schemas/ids/${id}?subject=old`))['schema'], avro('P', 'x', 'y').schema)
 })
 

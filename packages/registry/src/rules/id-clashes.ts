@@ -2,8 +2,8 @@
  * Keeps an id from denoting two schemas in one topic. Each context has its own ids, but a record names no context, and a consumer that has
  * cached an id would not notice that it has become ambiguous.
  *
- * Only the names of subjects show that they may share a topic, so this applies to the names that serializers' strategies produce. Other
- * subjects are numbered as in Confluent's registry.
+ * Only the names of subjects show that they may share a topic: they have the same name, as any one strategy gives them, or one is named
+ * after its record. Other subjects are numbered as in Confluent's registry.
  */
 import type { RegistryState, Version } from '../store/state.ts'
 import { contextOf, joinSubject, splitSubject } from '../subject-names.ts'
@@ -11,22 +11,29 @@ import { decodesAlike } from './references.ts'
 import { resolveAlias } from './settings.ts'
 
 type Named = Pick<Version, 'subject' | 'schema'>
+/** Whether the subjects of this name in all contexts are taken to belong to one topic. */
+type NamesTopic = (named: Named) => boolean
+
+/** An import cannot skip an id, and fails instead. So it clashes only under a name that a standard strategy produces. */
+export function importClashOf(state: RegistryState, added: Named): Version | undefined {
+  return clashOf(state, added, isNamedAfterTopic)
+}
 
 /** Returns a version of another context that has the id for a different schema, and whose records may be in the same topic. */
-export function clashOf(state: RegistryState, added: Named): Version | undefined {
+export function clashOf(state: RegistryState, added: Named, namesTopic: NamesTopic = () => true): Version | undefined {
   const context = contextOf(added.subject)
   for (const otherContext of state.contexts()) {
     const other = otherContext === context ? undefined : state.byId(otherContext, added.schema.id)
-    const clash = other?.versions.find((version) => mayShareTopic(state, added, version))
+    const clash = other?.versions.find((version) => mayShareTopic(state, [added, version], namesTopic))
     if (clash !== undefined && !decodesAlike(state, { context, schema: added.schema }, other!)) return clash
   }
   return undefined
 }
 
-function mayShareTopic(state: RegistryState, one: Named, other: Named): boolean {
+function mayShareTopic(state: RegistryState, [one, other]: readonly [Named, Named], namesTopic: NamesTopic): boolean {
   const isTopicOf = (a: Named, b: Named): boolean => {
     const namesake = joinSubject({ context: contextOf(b.subject), name: splitSubject(a.subject).name })
-    return isNamedAfterTopic(a) && (namesake === b.subject || resolveAlias(state, namesake) === b.subject)
+    return namesTopic(a) && (namesake === b.subject || resolveAlias(state, namesake) === b.subject)
   }
   const isInAnyTopic = (a: Named, b: Named): boolean =>
     isNamedAfterRecord(a) && (isNamedAfterTopic(b) || isNamedAfterRecord(b))

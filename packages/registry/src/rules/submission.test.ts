@@ -53,6 +53,22 @@ test('assigns one id to rules that differ only in explicit default values', asyn
   assert.deepEqual(ids, [1, 1, 1, 2, 3])
 })
 
+test('subjects of one name never get one id for two schemas, and other subjects are numbered by context', async () => {
+  const state = new RegistryState()
+  const steps = [
+    ['a', 'A', 1],
+    ['b', 'B', 2],
+    [':.same:a', 'A', 1],
+    [':.same:b', 'C', 3],
+    [':.eu:other', 'D', 1],
+    [':.eu:a', 'D', 2],
+    [':.us:a', 'E', 3],
+    [':.ch:c', 'F', 1],
+    ['c', 'A', 3],
+  ] as const
+  for (const [subject, name, id] of steps) assert.equal(await register(state, subject, avro(name)), id, subject)
+})
+
 test('checks compatibility if the compatibility group is named like a property of Object.prototype', async () => {
   const state = new RegistryState()
   apply(state, [{ kind: 'config', scope: 'a', value: { compatibilityGroup: 'constructor' } }])

@@ -18,7 +18,7 @@ import {
 } from './data-contract.ts'
 import { tombstoneOf } from './deletion.ts'
 import { reservedFieldErrors, strictFault } from './field-validation.ts'
-import { clashOf } from './id-clashes.ts'
+import { clashOf, importClashOf } from './id-clashes.ts'
 import { requireVersions, type Visibility, visibleVersions } from './lookups.ts'
 import { checkReferable, checkUnambiguous, pinReferences } from './references.ts'
 import {
@@ -257,7 +257,7 @@ export class Submission {
       )
     }
     const schema = owner?.schema ?? { ...content, id }
-    const clash = this.#options.force ? undefined : clashOf(state, { subject, schema })
+    const clash = this.#options.force ? undefined : importClashOf(state, { subject, schema })
     if (clash !== undefined) {
       throw notPermitted(
         `Id ${id} denotes another schema in the context "${contextOf(clash.subject)}", so running consumers could decode the records of '${subject}' to wrong values. Name the context in their registry URL, or keep the contexts in separate topics. Then import with ?force=true`,
