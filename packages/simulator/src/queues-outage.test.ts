@@ -151,13 +151,10 @@ test('while the metadata store is down, a new group starts, and the brokers writ
   await time.until(Promise.all([consumer.leave(), running]))
 })
 
-test('while the metadata store is down, every broker can give a new producer its id', async (t) => {
+test('while the metadata store is down, every broker can give a new producer its id', async () => {
   await using fixture = await start()
-  assert.equal(await producerIdErrorOf(fixture, 1), 'NONE')
   fixture.cluster.storeIsDown(true)
-  assert.equal(await producerIdErrorOf(fixture, 1), 'NONE')
-  t.todo('A new producer can wait while the metadata store is down')
-  assert.equal(await producerIdErrorOf(fixture, 2), 'NONE')
+  for (const brokerId of [1, 2, 3]) assert.equal(await producerIdErrorOf(fixture, brokerId), 'NONE')
 })
 
 async function producerIdErrorOf({ cluster, client }: Awaited<ReturnType<typeof start>>, brokerId: number) {

@@ -105,6 +105,7 @@ interface Handling {
   readonly requests: RequestDispatcher
   /** Sends this broker's own commands to the controller. */
   readonly commands: ControllerClient
+  readonly producerIds: ProducerIds
   readonly groups: GroupCoordinator
   readonly transactions: Transactions
   readonly shares: ShareCoordinator
@@ -646,6 +647,7 @@ function makeHandling(
   return {
     requests,
     commands: controller,
+    producerIds,
     ...coordinators,
     lines,
     leaders,

@@ -129,6 +129,7 @@ export async function startServing(options: StartOptions, run: Run): Promise<Ser
   lifetime.parts.use(parts.transactions.hanging).start()
   retire?.(parts, registration, options.retirement!)
   if (parts.checked !== null) void lifetime.parts.use(parts.checked.clock).start()
+  if (storage.copy !== null) void parts.producerIds.prefetch()
   return serving
 }
 

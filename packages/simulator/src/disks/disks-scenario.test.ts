@@ -14,7 +14,7 @@ for (const [index, event] of Object.keys(DISK_EVENTS).entries()) {
   })
 }
 
-test('a new producer does not wait for a controller whose disk hangs', async (t) => {
+test('a new producer does not wait for a controller whose disk hangs', async () => {
   const trial = new Trial({ seed: 10, scenario: DISKS_SCENARIO.name, faultsMs: 0 })
   const run = await DiskRun.start(trial, { demotes: true })
   const { cluster, sick } = run
@@ -25,6 +25,5 @@ test('a new producer does not wait for a controller whose disk hangs', async (t)
   const waitedMs = await run.writeMs('led')
   cluster.disk(sick).releaseSyncs()
   await run.finish()
-  t.todo('A new producer can wait 30 s for a broker whose disk hangs')
   assert.ok(waitedMs < 15_000, `${waitedMs} ms`)
 })
