@@ -143,3 +143,45 @@ test('only a shared store leaves the permissions of its objects to the umask', {
     assert.deepEqual([modeOf('a'), modeOf('a/b')], isShared ? [modeOf('plain'), modeOf('plain/file')] : [0o700, 0o600])
   }
 })
+
+test('a put fsyncs its content before the object exists, and then each directory up to the root', {
+  skip: process.platform === 'win32',
+}, async (t) => {
+  const root = newRoot()
+  await using handle = await fs.promises.open(root)
+  const synced: string[] = []
+  const sync = t.mock.method(Object.getPrototypeOf(handle), 'sync', async function (this: typeof handle) {
+    synced.push(`${(await this.stat()).ino} ${fs.existsSync(join(root, 'a/b/c'))}`)
+  })
+  await using store = new DirectoryObjectStore(root)
+  await store.put('a/b/c', bytesSource(Buffer.from('x')))
+  assert.deepEqual(
+    synced,
+    ['a/b/c', 'a/b', 'a', ''].map((path, index) => `${statSync(join(root, path)).ino} ${index > 0}`),
+  )
+
+  sync.mock.mockImplementation(() => Promise.reject(Object.assign(new Error('No space'), { code: 'ENOSPC' })))
+  await assert.rejects(store.put('d', bytesSource(Buffer.from('x'))), { failure: 'full' })
+  assert.deepEqual([fs.existsSync(join(root, 'd')), readdirSync(join(root, '~uploads'))], [false, []])
+})
+
+test('an I/O error is not taken for a missing object, in a listing or a deletion', async (t) => {
+  await using store = new DirectoryObjectStore(newRoot())
+  await store.put('a/b', bytesSource(Buffer.from('x')))
+  const fail = () => Promise.reject(Object.assign(new Error('I/O error'), { code: 'EIO' }))
+  t.mock.method(fs.promises, 'readdir', fail, { times: 1 })
+  await assert.rejects(store.list(''), { failure: 'unavailable' })
+  t.mock.method(fs.promises, 'unlink', fail, { times: 1 })
+  await assert.rejects(store.delete(['a/b']), { failure: 'unavailable' })
+  t.mock.method(fs.promises, 'stat').mock.mockImplementationOnce(fail, 1)
+  await assert.rejects(store.list(''), { failure: 'unavailable' })
+})
+
+test('the lock file outlasts the uploads, and a file that NFS has deleted is not listed', async () => {
+  const root = newRoot()
+  await using store = new DirectoryObjectStore(root)
+  await store.put('a', bytesSource(Buffer.from('x')))
+  for (const name of ['~uploads/.lock', '.nfs0000000a1b']) writeFileSync(join(root, name), '')
+  await store.removeUploads({ beganBeforeMs: Number.POSITIVE_INFINITY })
+  assert.deepEqual([readdirSync(join(root, '~uploads')), (await store.list('')).length], [['.lock'], 1])
+})

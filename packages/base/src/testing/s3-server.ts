@@ -40,6 +40,8 @@ export class S3Server extends FaultyServer {
   matches: 'quoted' | 'unquoted' | 'none' = 'quoted'
   /** Whether uploads without an encryption header are denied, as under some bucket policies. */
   requiresEncryption = false
+  /** The error codes with which the deletion of single keys fails, within a successful response. */
+  readonly deletionErrors = new Map<string, string>()
 
   static async start({
     identity = null,
@@ -83,8 +85,13 @@ export class S3Server extends FaultyServer {
     if (method === 'GET') return this.#list(query)
     if (headers['content-md5'] !== createHash('md5').update(body).digest('base64'))
       throw new Rejection(400, 'InvalidDigest')
-    for (const [, key] of body.toString().matchAll(/<Key>(.*?)<\/Key>/g)) this.objects.delete(key!)
-    return { body: xml('DeleteResult', '') }
+    let errors = ''
+    for (const [, key] of body.toString().matchAll(/<Key>(.*?)<\/Key>/g)) {
+      const code = this.deletionErrors.get(key!)
+      if (code === undefined) this.objects.delete(key!)
+      else errors += `<Error><Key>${key}</Key><Code>${code}</Code></Error>`
+    }
+    return { body: xml('DeleteResult', errors) }
   }
 
   #list(query: URLSearchParams): ServerReply {

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { createAcls, deleteTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { ProtocolError } from '@ottla/protocol'
 import { JSON_LINES } from '../route.ts'
 import { gatewayFixture } from '../testing/gateway-fixture.ts'
 import { HEADERS_MAX, RECORDS_MAX } from './request-records.ts'
@@ -357,4 +359,38 @@ test('a retry with the same Idempotency-Key is stored once, also while the first
     { 'idempotency-key': 'k1' },
     { 'idempotency-key': 'k2' },
   ])
+})
+
+test('a failure after which the record may be stored has a 5xx status, even behind a rejected record', async (t) => {
+  await using fixture = await gatewayFixture()
+  await fixture.create({ name: 't' })
+  const errors = [new RangeError('Invalid'), new ProtocolError('TOPIC_AUTHORIZATION_FAILED')]
+  const send = t.mock.method(Producer.prototype, 'send')
+  for (const [index, error] of errors.entries())
+    send.mock.mockImplementationOnce(() => Promise.reject(error), index + 1)
+  const request = { body: '{"value":"a"}\n{"value":"b"}\n{"value":"c"}', headers: { ...LINES, 'idempotency-key': 'k' } }
+  const { status, json } = await fixture.gateway.request(URL, request)
+  assert.equal(status, 503)
+  assert.partialDeepStrictEqual(json.records, [{ offset: 0 }, { outcome: 'rejected' }, { outcome: 'unknown' }])
+
+  assert.partialDeepStrictEqual(
+    (await fixture.gateway.request(URL, request)).json.records,
+    [0, 1, 2].map((offset) => ({ offset })),
+  )
+  assert.deepEqual(
+    (await fixture.gateway.request(URL)).lines.map(({ value }) => value),
+    ['a', 'b', 'c'],
+  )
+})
+
+test('the idempotency keys of two users are unrelated', async () => {
+  await using fixture = await fixtureWithWriter({})
+  for (const [offset, user] of ['admin', 'writer'].entries()) {
+    const { json } = await fixture.gateway.request(`${URL}?partition=0`, {
+      body: 'v',
+      user,
+      headers: { 'idempotency-key': 'k' },
+    })
+    assert.equal(json.offset, offset)
+  }
 })

@@ -2,24 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RegistryError } from '../errors.ts'
 import type { Entry } from '../store/records.ts'
-import { guidOf } from '../store/schema-content.ts'
-import { RegistryState } from '../store/state.ts'
+import type { RegistryState } from '../store/state.ts'
 import type { Decision } from '../store/store.ts'
+import { hidden, live, stateOf } from '../testing/entries.ts'
 import { deleteContext, deleteSubject, deleteVersion } from './deletion.ts'
-
-/** A live version. Its schema has the id 10 × version, plus 1 if it refers to another version. */
-function live(subject: string, version: number, target?: readonly [string, number]): Entry & { kind: 'version' } {
-  const references = target === undefined ? [] : [{ name: 'other', subject: target[0], version: target[1] }]
-  const id = 10 * version + references.length
-  const content = { type: 'JSON', text: `{"title":"${id}"}`, references, metadata: null, ruleSet: null }
-  const schema = { ...content, id, guid: guidOf(content), fingerprint: null }
-  return { kind: 'version', subject, version, value: { schema, isDeleted: false } }
-}
-
-function hidden(...version: Parameters<typeof live>): Entry {
-  const entry = live(...version)
-  return { ...entry, value: { ...entry.value!, isDeleted: true } }
-}
 
 const config = (scope: string): Entry => ({ kind: 'config', scope, value: { compatibilityLevel: 'FULL' } })
 const mode = (scope: string, value = 'READWRITE'): Entry => ({ kind: 'mode', scope, value })
@@ -44,10 +30,7 @@ const [soft, permanent] = [deletion(false), deletion(true)]
 const context = (name: string) => (state: RegistryState) => deleteContext(state, name)
 
 function decide(stored: readonly Entry[], remove: Deletion): Decision<unknown> {
-  const state = new RegistryState()
-  for (const [offset, record] of state.recordsOf(stored).entries())
-    assert.equal(state.apply({ ...record, offset, isOwn: true }), null)
-  return remove(state)
+  return remove(stateOf(stored))
 }
 
 const ACCEPTED: readonly (readonly [string, readonly Entry[], Deletion, result: unknown, readonly Entry[]])[] = [

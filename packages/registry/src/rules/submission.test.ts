@@ -6,8 +6,10 @@ import { Permissions } from '../permissions.ts'
 import { type Body, schemaRequestOf } from '../routes/bodies.ts'
 import type { Entry } from '../store/records.ts'
 import { RegistryState } from '../store/state.ts'
+import { stateOf } from '../testing/entries.ts'
 import { avro } from '../testing/registry-fixture.ts'
 import { FingerprintCache } from './candidate.ts'
+import { deleteSubject, deleteVersion } from './deletion.ts'
 import { resolveAlias, updateConfig } from './settings.ts'
 import { Submission } from './submission.ts'
 
@@ -180,4 +182,62 @@ test('rejects one reference name for equal texts whose own references differ', a
   await register(state, 'line', holding('Line', 'Money', to('Money', 'money-2')))
   const order = holding('Order', 'Line', to('Money', 'money-1'), to('line'))
   await assert.rejects(register(state, 'order', order), /'Money'.*different schemas/)
+})
+
+test('a level checks the latest live version, and a transitive one all live versions', async () => {
+  const [first, second, added] = [avro('A'), avro('A', 'x?'), avro('A', 'x')]
+  for (const [compatibilityLevel, isFirstDeleted, expected] of [
+    ['BACKWARD', false, 3],
+    ['BACKWARD_TRANSITIVE', false, 'INCOMPATIBLE_SCHEMA'],
+    ['FULL_TRANSITIVE', false, 'INCOMPATIBLE_SCHEMA'],
+    ['FORWARD_TRANSITIVE', false, 3],
+    ['BACKWARD_TRANSITIVE', true, 3],
+  ] as const) {
+    const state = stateOf([{ kind: 'config', scope: 'a', value: { compatibilityLevel } }])
+    for (const schema of [first, second]) await register(state, 'a', schema)
+    if (isFirstDeleted) apply(state, deleteVersion(state, { subject: 'a', version: 1, isPermanent: false }).entries)
+    assert.equal(await register(state, 'a', added).catch(({ kind }) => kind), expected, compatibilityLevel)
+  }
+})
+
+test('only an import chooses its id, and it replaces neither a schema nor a version', async () => {
+  const cases = [
+    ['READWRITE', 'b', { ...avro('B'), id: 7 }, /not in import mode/],
+    ['READWRITE', 'b', { ...avro('B'), version: 2 }, /next version of 'b' is 1/],
+    ['READONLY', 'b', avro('A'), /READONLY mode/],
+    ['READONLY', 'a', avro('A'), /^1$/],
+    ['IMPORT', 'b', avro('B'), /must include a schema id/],
+    ['IMPORT', 'b', { ...avro('B'), id: 1 }, /belongs to another schema/],
+    ['IMPORT', 'b', { ...avro('A'), metadata: { properties: { a: 'b' } }, id: 1 }, /belongs to another schema/],
+    ['IMPORT', 'a', { ...avro('B'), id: 7, version: 1 }, /already exists with id 1/],
+    ['IMPORT', 'b', { ...avro('A'), id: 1 }, /^1$/],
+    ['IMPORT', 'a', { ...avro('B'), id: 7 }, /^7$/],
+    ['IMPORT', ':.eu:a', { ...avro('B'), id: 1 }, /^1$/],
+    ['IMPORT', ':.eu:u-value', { ...avro('B'), id: 1 }, /^1$/],
+    ['IMPORT', ':.eu:t-value', { ...avro('A'), id: 1 }, /^1$/],
+    ['IMPORT', ':.eu:t-value', { ...avro('B'), id: 1 }, /force=true/],
+    ['IMPORT', ':.eu:t-B', { ...avro('B'), id: 1 }, /force=true/],
+  ] as const
+  for (const [value, subject, body, expected] of cases) {
+    const state = new RegistryState()
+    for (const existing of ['a', 't-value']) await register(state, existing, avro('A'))
+    apply(state, [{ kind: 'mode', scope: subject, value }])
+    assert.match(await register(state, subject, body).then(String, String), expected)
+  }
+})
+
+test('a schema that is registered again replaces only its own soft-deleted versions, unless they are referenced', async () => {
+  for (const isReferenced of [false, true]) {
+    const state = new RegistryState()
+    for (const schema of [avro('A'), avro('A', 'x?')]) await register(state, 'a', schema)
+    const referring = { schema: '["null","A"]', references: [{ name: 'A', subject: 'a', version: 1 }] }
+    await register(state, 'b', isReferenced ? referring : avro('B'))
+    for (const subject of ['b', 'a']) apply(state, deleteSubject(state, { subject, isPermanent: false }).entries)
+    await assert.rejects(register(state, 'c', referring), /has no version 1/)
+    assert.equal(await register(state, 'a', avro('A')), 1)
+    assert.deepEqual(
+      state.versionsOf('a').map(({ version }) => version),
+      isReferenced ? [1, 2, 3] : [2, 3],
+    )
+  }
 })

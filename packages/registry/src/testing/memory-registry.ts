@@ -15,6 +15,8 @@ export interface MemoryRequest {
   readonly params?: Readonly<Record<string, string>>
   readonly query?: Readonly<Record<string, string>>
   readonly body?: object
+  /** Default: everything is allowed. */
+  readonly permissions?: Permissions
   /** Runs between the two evaluations of a change, like a request that wins the race to write. */
   readonly meanwhile?: () => Promise<void>
 }
@@ -40,7 +42,7 @@ export class MemoryRegistry {
       readBody: async () => JSON.parse(JSON.stringify(request.body ?? {})),
       client: NO_CLIENT,
       store: { cached: null, read: async () => this.#state, change: (decide) => this.#change(decide, request) },
-      permissions: PERMISSIONS,
+      permissions: request.permissions ?? PERMISSIONS,
       checking: this.#checking,
     })
     try {

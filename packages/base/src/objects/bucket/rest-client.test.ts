@@ -2,8 +2,15 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { LOCATION, ScriptedServer, SkippingTimers } from '../../testing/cloud-fixture.ts'
 import type { ServerReply } from '../../testing/faulty-server.ts'
-import { ATTEMPTS_MAX, failureOfStatus } from './bucket-api.ts'
-import { checkedEntry, RestClient, type RestClientOptions, type RestRequest, rangeResponseOf } from './rest-client.ts'
+import { ATTEMPTS_MAX, failureOfStatus, RequestError } from './bucket-api.ts'
+import {
+  checkedEntry,
+  deleteEach,
+  RestClient,
+  type RestClientOptions,
+  type RestRequest,
+  rangeResponseOf,
+} from './rest-client.ts'
 
 const GET = { method: 'GET', path: '/a', signal: new AbortController().signal } as const
 
@@ -98,4 +105,14 @@ test('a throttled request waits longer before each retry', async (t) => {
 test('a range has the length that its response states', async (t) => {
   const { client } = await clientOf(t, [{ headers: { etag: 'v' }, body: 'abc' }])
   assert.equal(rangeResponseOf(await client.open(GET), { header: 'etag', term: 'ETag' }).contentLength, 3)
+})
+
+test('a deletion ignores missing objects, and fails if any other object remains', async () => {
+  const { signal } = new AbortController()
+  const remove = async (key: string): Promise<void> => {
+    if (key === 'absent' || key === 'denied' || key === 'unavailable') throw new RequestError('Failed', key)
+  }
+  await deleteEach(['a', 'absent', 'b'], remove, { signal })
+  for (const failure of ['denied', 'unavailable'])
+    await assert.rejects(deleteEach(['a', 'absent', failure], remove, { signal }), { failure })
 })

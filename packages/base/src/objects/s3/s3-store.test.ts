@@ -360,3 +360,22 @@ describe('S3ObjectStore', () => {
     }
   })
 })
+
+test('a deletion fails if any of its requests leaves an object, but not if an object was missing', async (t) => {
+  const { server, store } = await fixture(t)
+  const keys = Array.from({ length: 1003 }, (_, index) => `${index}`)
+  server.deletionErrors.set('cluster-1/1000', 'NoSuchKey')
+  await store.delete(keys)
+  for (const [code, failure] of [
+    ['AccessDenied', 'denied'],
+    ['InternalError', 'unavailable'],
+  ] as const) {
+    server.fill(['0', '999', '1001', '1002'].map((key) => `cluster-1/${key}`))
+    server.deletionErrors.set('cluster-1/1001', code)
+    await assert.rejects(store.delete(keys), { failure, message: /1001/ })
+    assert.deepEqual(
+      (await store.list('')).map(({ key }) => key),
+      ['1001'],
+    )
+  }
+})

@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { live, stateOf } from '../testing/entries.ts'
+import { idGapOf, nextId, withIdGap } from './id-gap.ts'
+import type { Replica } from './reader.ts'
+import { type Entry, INT32_MAX } from './records.ts'
+
+const highestId = (context: string, value: number): Entry => ({ kind: 'highest-id', context, value })
+
+test('a change in another leader epoch skips four ids for each second since the last write, up to three years', () => {
+  const lastWrite = { leaderEpoch: 5, timestampMs: 10_000 }
+  const cases = [
+    [5, 20_000, 0],
+    [6, 20_000, 40],
+    [0, 20_000, 40],
+    [-1, 20_000, 0],
+    [6, 10_001, 1],
+    [6, 0, 0],
+    [6, 1e15, 378_432_000],
+  ] as const
+  for (const [leaderEpoch, nowMs, gap] of cases)
+    assert.equal(idGapOf({ leaderEpoch, lastWrite } as Replica, nowMs), gap)
+  assert.equal(idGapOf({ leaderEpoch: 6, lastWrite: null } as Replica, 20_000), 0)
+})
+
+test('a stored gap applies to every context, even a lost one, and leaves the last ids for registrations', () => {
+  const stored = [live('a', 1), live(':.eu:a', 2), highestId('.full', INT32_MAX - 5)]
+  const change = [live('b', 1), highestId('.eu', 30), highestId('.', 3)]
+  const state = stateOf([...stored, ...withIdGap(stateOf(stored), change, 100)])
+  assert.deepEqual(
+    ['.', '.eu', '.lost', '.full'].map((context) => nextId(state, context, 0)),
+    [111, 131, 101, INT32_MAX - 4],
+  )
+  assert.deepEqual([nextId(state, '.', 7), state.versionsOf('b').length], [118, 1])
+  assert.deepEqual([withIdGap(state, [], 100), withIdGap(state, change, 0)], [[], change])
+})
