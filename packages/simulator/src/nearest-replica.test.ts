@@ -19,6 +19,8 @@ async function fixture(seed: string) {
   const [writing, reading] = [await cluster.client(), await cluster.client()]
   const configs = { 'min.insync.replicas': '2' }
   await cluster.time.until(createTopics(writing, [{ name: TOPIC, assignments: [[1, 2, 3]], configs }]))
+  // The consumer may ask a broker that does not know the topic yet.
+  await cluster.time.run(500)
   const producer = new Producer(writing)
   const assignments = [{ topic: TOPIC, partition: 0, from: 'beginning' } as const]
   const consumer = await cluster.time.until(AssignedConsumer.open(reading, { assignments, rack: 'c' }))

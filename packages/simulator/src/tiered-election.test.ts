@@ -185,6 +185,7 @@ test('preserves batch order if the first batch is rejected before transaction ve
   const { cluster, client } = w
   const { time } = cluster
   const transactionalId = 'orders'
+  await time.until(client.metadata.refresh())
   const any = await time.until(client.connections.to(3, 'main'))
   const find = () => time.until(any.request(FindCoordinator, { key: transactionalId, keyType: 1 }, { versionMax: 3 }))
   await find()

@@ -37,6 +37,8 @@ test('a deposed leader commits no unreplicated records when a config change enab
   cluster.pauseBroker(2)
   await time.untilTrue(() => w.state().leader === -1)
   await cluster.startBroker(3)
+  // The controller's own metadata may not show the restarted broker yet.
+  await time.run(500)
   await time.until(electLeaders(client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   cluster.continueBroker(2)
   await time.run(10_000)

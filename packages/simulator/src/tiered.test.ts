@@ -64,6 +64,8 @@ async function electUncleanly(
   cluster.objects.isDown = isStoreDown
   await cluster.startBroker(2)
   await cluster.time.untilTrue(() => w.state().leader === -1)
+  // The controller's own metadata may not show the restarted broker yet.
+  await cluster.time.run(500)
   await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   await cluster.time.untilTrue(() => w.state().leader === 2)
 }
