@@ -27,7 +27,7 @@ test('a store is initialized once for each cluster, and only such a store can be
 test('neither command replaces an owner that it has not read', async (t) => {
   const { access } = await folderOf({})
   const claim = () => claimBucket(access, { clusterId: 'a', position: POSITION })
-  for (const command of [() => initializeBucket(access, 'a'), claim]) {
+  for (const command of [() => initializeBucket(access, 'a'), claim, claim]) {
     const outcomes = await Promise.allSettled([command(), command()])
     assert.deepEqual(outcomes.map(({ status }) => status).sort(), ['fulfilled', 'rejected'])
   }

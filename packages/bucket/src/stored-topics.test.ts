@@ -19,7 +19,8 @@ test('of the active topics with one name, the newest replaces the others, and on
     'c/G/0/manifest': Buffer.alloc(1),
     'd/H/topic.json': descriptor('orders', 9),
     'diskless/I/object': Buffer.alloc(1),
-    'foreign/folder/object': Buffer.alloc(1),
+    'diskless-deleted/I/object': Buffer.alloc(1),
+    'foreign/J-longer/object': Buffer.alloc(1),
   }
   for (const [key, content] of Object.entries(objects))
     await access.store.put(

@@ -12,10 +12,14 @@ import { AuthorizerProbe, type Operation, Permissions } from './permissions.ts'
 
 const OMITTED = -(2 ** 31)
 const CLUSTER = 'the cluster'
-type Acls = Readonly<Record<string, Operation>>
+type Acls = Readonly<Record<string, Operation | 'read'>>
 
 /** Runs the call as a caller with one operation on each of the named topics. Null stands for brokers without an authorizer. */
-async function outcomeOf(acls: Acls | null, call: (permissions: Permissions) => Promise<unknown>): Promise<unknown> {
+async function outcomeOf(
+  acls: Acls | null,
+  call: (permissions: Permissions) => Promise<unknown>,
+  options: { isConfined?: boolean } = {},
+): Promise<unknown> {
   const { broker, time, open } = await fakeCluster()
   const bitsOf = (name: string, isAsked: boolean) =>
     isAsked && acls?.[name] ? 1 << ACL_OPERATIONS[acls[name]] : OMITTED
@@ -41,7 +45,7 @@ async function outcomeOf(acls: Acls | null, call: (permissions: Permissions) => 
       topics: response.topics.map((one) => ({ ...one, topicAuthorizedOperations: bitsOf(one.name, isAsked) })),
     }
   })
-  const permissions = new Permissions({ isEnforced: async () => acls !== null }, async () => client)
+  const permissions = new Permissions({ isEnforced: async () => acls !== null }, async () => client, options)
   const outcome = call(permissions).catch(({ kind, message }: RegistryError) => `${kind}: ${message.split(' is ')[1]}`)
   return await time.until(outcome, { withinMs: 1_000 })
 }
@@ -187,4 +191,24 @@ test('a list is filtered with ExplainAccess where it exists, and its failure is 
   error = 'INVALID_REQUEST'
   await assert.rejects(time.until(permissions.readable(['a'])), { error })
   assert.equal(broker.count(Metadata), requests)
+})
+
+test('on the inter-broker listener, a read also needs Read on _schemas, and a change needs Write', async () => {
+  const acls = { a: 'describe', b: 'delete', [CLUSTER]: 'alterConfigs' } as const
+  const calls: ['read' | 'write', (caller: Permissions) => Promise<unknown>][] = [
+    ['read', (caller) => caller.require('describe', 'a')],
+    ['read', (caller) => caller.readable(['a'])],
+    ['write', (caller) => caller.require('delete', 'b')],
+    ['write', (caller) => caller.requireAdministrator()],
+  ]
+  for (const [needed, call] of calls) {
+    for (const granted of ['read', 'write', null] as const) {
+      const outcome = await outcomeOf(granted && { ...acls, _schemas: granted }, call, { isConfined: true })
+      assert.equal(
+        String(outcome).startsWith('FORBIDDEN'),
+        granted !== null && granted !== needed,
+        `${call} ${granted}`,
+      )
+    }
+  }
 })

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RegistryError } from '../errors.ts'
+import { configUpdateOf, modeOf } from '../routes/bodies.ts'
 import type { Config, Entry } from '../store/records.ts'
 import type { RegistryState } from '../store/state.ts'
 import type { Decision } from '../store/store.ts'
@@ -128,4 +129,12 @@ test('an alias is rejected if it would change what an id or a reference denotes'
     )
   assert.throws(() => checkNotNamedAsAlias(stateOf(stored), ':.eu:x'), { kind: DENIED })
   for (const subject of ['x', ':.eu:y']) checkNotNamedAsAlias(stateOf(stored), subject)
+})
+
+test('a request can set each level and each mode, but only for a valid scope', () => {
+  for (const level of ['NONE', ...['BACKWARD', 'FORWARD', 'FULL'].flatMap((one) => [one, `${one}_TRANSITIVE`])])
+    assert.equal(configUpdateOf({ compatibility: level }).compatibilityLevel, level)
+  for (const name of ['READWRITE', 'READONLY', 'READONLY_OVERRIDE', 'IMPORT'])
+    assert.equal(modeOf({ mode: name }), name)
+  assert.throws(() => setMode(stateOf([]), ':*:', { mode: 'READONLY', force: true }), { kind: 'INVALID_SUBJECT' })
 })

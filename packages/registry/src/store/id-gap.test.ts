@@ -34,3 +34,11 @@ test('a stored gap applies to every context, even a lost one, and leaves the las
   assert.deepEqual([nextId(state, '.', 7), state.versionsOf('b').length], [118, 1])
   assert.deepEqual([withIdGap(state, [], 100), withIdGap(state, change, 0)], [[], change])
 })
+
+test('an id that an unreadable record has claimed is not assigned', () => {
+  const state = stateOf([highestId('.', INT32_MAX - 5)])
+  const version = { subject: 'a', version: 1 }
+  const key = JSON.stringify({ keytype: 'SCHEMA', ...version, magic: 1 })
+  state.apply({ offset: 1, key, value: JSON.stringify({ ...version, id: INT32_MAX - 4 }), isOwn: false })
+  assert.equal(nextId(state, '.', 0), INT32_MAX - 3)
+})

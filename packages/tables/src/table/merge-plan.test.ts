@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { boundBytes } from '../format/bounds.ts'
 import type { ManifestFile } from '../format/manifests.ts'
 import { range } from '../testing/lake.ts'
-import { mayDeleteFrom, plannedMerges, type SmallFile } from './merge-plan.ts'
+import { mayDeleteFrom, plannedManifests, plannedMerges, type SmallFile } from './merge-plan.ts'
 
 const FILE: SmallFile = { path: '', day: 5, rows: 1, bytes: 1, sequence: 10, manifest: '' }
 
@@ -59,5 +59,21 @@ test('a file is kept from merges if a delete file may apply to it', () => {
       ...manifest,
     }
     assert.equal(mayDeleteFrom(deletes as ManifestFile, { ...FILE, ...file }, 0), expected, `case ${index}`)
+  }
+})
+
+test('each touched manifest is rewritten once, and thirty others are merged if they are small', () => {
+  const mebibyte = 1024 * 1024
+  const cases = [
+    [31, 100, [1, 30]],
+    [30, 100, [1]],
+    [31, mebibyte, [1]],
+    [34, mebibyte - 1, [1, 4, 4, 4, 4, 4, 4, 4, 4]],
+  ] as const
+  for (const [count, bytes, expected] of cases) {
+    const manifest = { manifest_length: bytes, added_files_count: 1, existing_files_count: 0 }
+    const manifests = range(0, count).map((index) => ({ ...manifest, manifest_path: `${index}` }) as ManifestFile)
+    const groups = plannedManifests(manifests, new Set(['7']))
+    assert.deepEqual([groups[0], groups.map(({ length }) => length)], [[manifests[7]], expected])
   }
 })

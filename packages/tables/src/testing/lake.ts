@@ -267,3 +267,14 @@ export function intercepted(
     [Symbol.asyncDispose]: async () => {},
   }
 }
+
+/** A lake whose table `orders` has this many commits of one row. */
+export async function filled(
+  commits: number,
+  kind?: (typeof KINDS)[number],
+): Promise<{ lake: Lake; table: TopicTable }> {
+  const lake = new Lake(kind)
+  const table = await lake.open()
+  await lake.add(table, commits)
+  return { lake, table }
+}

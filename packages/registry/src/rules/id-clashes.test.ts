@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { live, stateOf } from '../testing/entries.ts'
+import { clashOf, importClashOf } from './id-clashes.ts'
+
+/** A version with the id 10, whose record is named Order. */
+function versionOf(subject: string) {
+  const entry = live(subject, 1)
+  const schema = { ...entry.value!.schema, text: JSON.stringify({ title: 'Order', description: subject }) }
+  return { subject, schema, entry: { ...entry, value: { schema, isDeleted: false } } }
+}
+
+test('one id for two schemas clashes, in either order, if the names of their subjects may denote one topic', () => {
+  const alias = { kind: 'config', scope: 'old-value', value: { alias: 'new' } } as const
+  const cases = [
+    ['t-key', 't-key', true, true],
+    ['t-key', 't-value', false, false],
+    ['t-keys', 't-keys', true, false],
+    ['new', 'old-value', true, true],
+    ['shop.Order', 't-value', true, true],
+    ['t-Order', 'Order', true, true],
+    ['Order', 'custom', false, false],
+    ['Other', 't-value', false, false],
+    ['a?', 't-value', false, false],
+  ] as const
+  for (const [name, other, ...expected] of cases) {
+    const pair = [name, `:.eu:${other}`].map(versionOf)
+    for (const [stored, added] of [pair, pair.toReversed()]) {
+      const state = stateOf([alias, { kind: 'context', context: '.eu', value: true }, stored!.entry])
+      assert.deepEqual(
+        [clashOf, importClashOf].map((find) => find(state, added!) !== undefined),
+        expected,
+        `${name} ${other}`,
+      )
+    }
+  }
+})
