@@ -1,5 +1,6 @@
 /** A catalog names the current metadata of each table, and replaces it atomically. */
 import type { Change, NewTable, TableMetadata } from '../format/metadata.ts'
+import type { SweptTable } from './registered-copies.ts'
 
 export interface TableVersion {
   readonly metadata: TableMetadata
@@ -24,7 +25,7 @@ export interface Catalog {
   /** Finishes what a commit does after its atomic step, in case its writer was killed there. */
   repair?(name: string): Promise<void>
   /** The other tables of the namespace that have this UUID, and so share files with the table. `register_table` creates them. */
-  copiesOf?(table: { readonly name: string; readonly uuid: string }, signal?: AbortSignal): Promise<TableMetadata[]>
+  copiesOf?(table: SweptTable): Promise<TableMetadata[]>
   /** Where the table's metadata is, if that must also be its `location`. */
   locationOf?(name: string): string
 }

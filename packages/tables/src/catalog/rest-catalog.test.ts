@@ -18,8 +18,9 @@ function catalogOf(replies: Reply[], warehouse?: string) {
     const [status, json = {}] = replies.shift()!
     return { status, body: JSON.stringify(json) }
   }
-  const client = new RestClient({ url: 'https://catalog.test' }, { http, clock: new FakeTime() })
-  return { paths, bodies, catalog: new RestCatalog(client, { namespace: 'a.b', warehouse, clock: new FakeTime() }) }
+  const clock = new FakeTime()
+  const client = new RestClient({ url: 'https://catalog.test' }, { http, clock })
+  return { paths, bodies, catalog: new RestCatalog(client, { namespace: 'a.b', warehouse, clock, timers: clock }) }
 }
 
 const CONFIG: Reply = [200, { defaults: {} }]

@@ -1,5 +1,5 @@
 /** The tables of one namespace in a catalog that implements Iceberg's REST API. The catalog chooses their locations. */
-import type { Clock } from '@ottla/base/time'
+import type { Clock, Timers } from '@ottla/base/time'
 import {
   type Change,
   changed,
@@ -11,22 +11,22 @@ import {
 } from '../format/metadata.ts'
 import { TableError } from '../format/table-error.ts'
 import type { Catalog, TableVersion } from './catalog.ts'
+import { RegisteredCopies, type SweptTable } from './registered-copies.ts'
 import type { Reply, RestClient } from './rest-client.ts'
 
 const NOT_FOUND = 404
 const CONFLICT = 409
-const INTERNAL_ERROR = 500
+/** The statuses with which a catalog hides a table, or says that it is not one of Iceberg. */
+const NO_TABLE = [400, 403, NOT_FOUND]
 /** It ends a listing whose catalog always names a next page. */
 const PAGES_MAX = 10_000
-/** The sweeps of all tables share the UUIDs for this long. It is less than the hour for which a replaced snapshot keeps its files. */
-const UUID_AGE_MS_MAX = 1_800_000
-const CONCURRENT_LOADS_MAX = 8
 
 interface RestCatalogOptions {
   /** Dots separate its levels. */
   readonly namespace: string
   readonly warehouse?: string | undefined
   readonly clock: Clock
+  readonly timers: Pick<Timers, 'sleep'>
 }
 
 interface Paths {
@@ -38,15 +38,19 @@ export class RestCatalog implements Catalog {
   readonly #client: RestClient
   readonly #levels: readonly string[]
   readonly #warehouse: string | undefined
-  readonly #clock: Clock
+  readonly #copies: RegisteredCopies
   #paths: Paths | null = null
-  /** The last known UUIDs of the namespace's tables, by name. */
-  readonly #uuids = new Map<string, { readonly uuid: string | undefined; readonly readMs: number }>()
 
   /** Throws TableError if the namespace is invalid. */
-  constructor(client: RestClient, { namespace, warehouse, clock }: RestCatalogOptions) {
+  constructor(client: RestClient, { namespace, warehouse, clock, timers }: RestCatalogOptions) {
     this.#client = client
-    this.#clock = clock
+    this.#copies = new RegisteredCopies({
+      clock,
+      timers,
+      list: () => this.list(),
+      uuidOf: (name) => this.#uuidOf(name),
+      load: (name) => this.load(name),
+    })
     this.#levels = namespace.split('.')
     this.#warehouse = warehouse
     if (this.#levels.includes(''))
@@ -105,33 +109,17 @@ export class RestCatalog implements Catalog {
     return reply.status === CONFLICT ? null : versionIn(reply, name)
   }
 
-  /** A sync needs permissions only for its own tables, so it finds no copy that the catalog hides from it. */
-  async copiesOf(table: { name: string; uuid: string }, signal?: AbortSignal): Promise<TableMetadata[]> {
-    const names = (await this.list().catch(nullIfDenied)) ?? []
-    for (const dropped of new Set(this.#uuids.keys()).difference(new Set(names))) this.#uuids.delete(dropped)
-    const copies: TableMetadata[] = []
-    const examine = async (name: string): Promise<void> => {
-      if (name === table.name || (await this.#uuidOf(name)) !== table.uuid) return
-      const copy = await this.load(name)
-      if (copy?.metadata['table-uuid'] === table.uuid) copies.push(copy.metadata)
-    }
-    for (let at = 0; at < names.length; at += CONCURRENT_LOADS_MAX) {
-      signal?.throwIfAborted()
-      await Promise.all(names.slice(at, at + CONCURRENT_LOADS_MAX).map(examine))
-    }
-    return copies
+  copiesOf(table: SweptTable): Promise<TableMetadata[]> {
+    return this.#copies.of(table)
   }
 
-  /** Catalogs report a broken table as an internal error. Unless it is known to be a copy, it must not stop the sweeps of the others. */
   async #uuidOf(name: string): Promise<string | undefined> {
-    const known = this.#uuids.get(name)
-    const readMs = this.#clock.monotonicMs()
-    if (known !== undefined && readMs - known.readMs < UUID_AGE_MS_MAX) return known.uuid
-    const path = `${await this.#pathOf(name)}?snapshots=refs`
-    const reply = await this.#client.send(path, { expected: [INTERNAL_ERROR] }).catch(nullIfDenied)
-    const uuid = (reply?.json['metadata'] as Partial<TableMetadata> | undefined)?.['table-uuid'] ?? known?.uuid
-    this.#uuids.set(name, { uuid, readMs })
-    return uuid
+    const { status, json } = await this.#client.send(`${await this.#pathOf(name)}?snapshots=refs`, {
+      expected: NO_TABLE,
+    })
+    if ((json['metadata'] ?? json['error']) === undefined)
+      throw new TableError(`Cannot load the table "${name}": status ${status}, but not from a catalog`, 'unavailable')
+    return (json['metadata'] as Partial<TableMetadata> | undefined)?.['table-uuid']
   }
 
   async #pathOf(name: string): Promise<string> {
@@ -155,11 +143,6 @@ export class RestCatalog implements Catalog {
     this.#paths = { namespaces, tables: `${namespaces}/${namespace}/tables` }
     return this.#paths
   }
-}
-
-function nullIfDenied(error: unknown): null {
-  if (error instanceof TableError && error.failure === 'denied') return null
-  throw error
 }
 
 function versionIn({ json }: Reply, name: string): TableVersion {

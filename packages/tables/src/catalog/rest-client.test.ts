@@ -99,7 +99,12 @@ test("names stay names in a URL, and a proxy's 404 is not a missing table", asyn
       ? { status: 200, body: '{"overrides":{"namespace-separator":"%2E"}}' }
       : { status: 404, body: '<html>' }
   })
-  const catalog = new RestCatalog(client, { namespace: 'a b.c/d', warehouse: 's3://x&y', clock: new FakeTime() })
+  const catalog = new RestCatalog(client, {
+    namespace: 'a b.c/d',
+    warehouse: 's3://x&y',
+    clock: new FakeTime(),
+    timers: new FakeTime(),
+  })
   await assert.rejects(catalog.load('t?#'), { failure: 'unavailable' })
   assert.deepEqual(
     requests.map(({ url }) => url.href),

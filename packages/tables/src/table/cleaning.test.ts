@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { HttpReply } from '@ottla/base/http'
 import { bytesSource, ObjectStoreError } from '@ottla/base/objects'
 import { DAY_MS } from '@ottla/base/time'
 import { currentSnapshot } from '../format/metadata.ts'
@@ -118,37 +119,55 @@ test('a copy whose files are already gone does not stop the sweep', async () => 
   assert.equal((await lake.keys('orders/data')).length, 2)
 })
 
-test('a denied or broken table of another owner does not stop the sweep, but an outage or an unreadable copy does', async () => {
+/** A table with one row and its copy. The sweep of the table can delete three data files, of which the copy needs one. */
+async function withCopy(failureOf: (path: string) => HttpReply | null) {
+  const lake = new Lake('REST catalog')
+  const tables = await lake.tables({
+    http: async (request) => failureOf(request.url.pathname) ?? (await lake.server.http(request)),
+  })
+  await tables.open('other', OPEN)
+  const table = await tables.open('orders', OPEN)
+  await lake.add(table, 1)
+  lake.server.tables.set('copy', lake.server.tables.get('orders')!)
+  await lake.add(table, 2)
+  return { lake, table }
+}
+
+test('a failing read of the catalog neither costs a copy its files, nor stops the sweep', async () => {
+  const hidden = { status: 403, body: '{"error":{}}' }
+  const failed = (status: number) => ({ status, body: '' })
   const cases = [
-    ['tables', 403, 'swept'],
-    ['other', 403, 'swept'],
-    ['other', 404, 'swept'],
-    ['other', 500, 'swept'],
-    ['tables', 503, 'kept'],
-    ['other', 503, 'kept'],
-    ['copy', 403, 'kept'],
-    ['copy', 500, 'kept'],
+    ['other', hidden, 'always'],
+    ['other', failed(503), 'always'],
+    ['copy', failed(500), 'twice'],
+    ['copy', failed(404), 'twice'],
+    ['tables', failed(401), 'twice'],
+    ['copy', hidden, 'later'],
+    ['copy', failed(500), 'later'],
+    ['tables', hidden, 'later'],
   ] as const
-  for (const [path, status, expected] of cases) {
-    const lake = new Lake('REST catalog')
-    let fails = false
-    const tables = await lake.tables({
-      http: async (request) =>
-        fails && request.url.pathname.endsWith(path) ? { status, body: '{}' } : await lake.server.http(request),
-    })
-    await tables.open('other', OPEN)
-    const table = await tables.open('orders', OPEN)
-    lake.server.tables.set('copy', lake.server.tables.get('orders')!)
+  for (const [end, reply, when] of cases) {
+    let failures = 0
+    const { lake, table } = await withCopy((path) => (path.endsWith(end) && failures-- > 0 ? reply : null))
+    if (when === 'later') {
+      lake.nowMs += DAY_MS / 4
+      await table.maintain(mergeFiles)
+    }
+    failures = when === 'twice' ? 2 : Number.POSITIVE_INFINITY
     await maintainForDays(lake, table)
-    await lake.add(table, 3)
-    fails = true
-    const outcome = await maintainForDays(lake, table).then(
-      () => 'swept',
-      () => 'kept',
-    )
-    const files = (await lake.keys('orders/data')).length
-    assert.deepEqual([outcome, files], [expected, expected === 'swept' ? 1 : 4], `${path} ${status}`)
+    assert.deepEqual([await lake.rows('copy'), (await lake.keys('orders/data')).length], [[0], 2], `${end} ${when}`)
   }
+})
+
+test('an outage during the search for copies postpones the cleaning only until the next maintenance', async () => {
+  let state = 'up'
+  const { lake, table } = await withCopy((path) => {
+    if (state === 'up' && path.endsWith('copy')) state = 'down'
+    return state === 'down' ? { status: 503, body: '' } : null
+  })
+  await assert.rejects(maintainForDays(lake, table), { failure: 'unavailable' })
+  state = 'recovered'
+  assert.deepEqual([(await table.maintain(mergeFiles)).expiredSnapshots, await lake.rows('copy')], [2, [0]])
 })
 
 test('the sweeps of several tables share what they have read of the other tables', async () => {

@@ -25,9 +25,13 @@ export async function clean(
   table: IcebergTable,
   options: CleaningOptions,
 ): Promise<Pick<Upkeep, 'expiredSnapshots' | 'deletedFiles'>> {
-  const nowMs = table.ports.clock.wallMs()
+  const { catalog, clock, signal } = table.ports
+  const nowMs = clock.wallMs()
   const nothing = { expiredSnapshots: 0, deletedFiles: 0 }
   if (!isCleaningDue(table.metadata, nowMs)) return nothing
+  // This comes before the commit, after which a failure would postpone the sweep until the next cleaning.
+  const copies = (await catalog.copiesOf?.({ name: table.name, uuid: table.metadata['table-uuid'], signal })) ?? []
+  const ofCopies = copies.flatMap((copy) => copy.snapshots)
   const bases: TableMetadata[] = []
   await table.commit(async (base) => {
     if (!isCleaningDue(base, nowMs)) return null
@@ -44,7 +48,7 @@ export async function clean(
   const kept = new Set(metadata.snapshots.map((one) => one['snapshot-id']))
   const expired = before.snapshots.filter((one) => !kept.has(one['snapshot-id']))
   const deleted = await table.unlessOvertaken(metadata, () =>
-    sweep(table, { metadata, expired, source: options.source }),
+    sweep(table, { metadata, expired, ofCopies, source: options.source }),
   )
   return { expiredSnapshots: expired.length, deletedFiles: deleted ?? 0 }
 }
@@ -58,21 +62,18 @@ export function isGarbage(
   return standing !== 'foreign' && !facts.reached.has(name) && (standing === 'void' || facts.released.has(name))
 }
 
-async function sweep(
-  table: IcebergTable,
-  {
-    metadata,
-    expired,
-    source,
-  }: { metadata: TableMetadata; expired: readonly Snapshot[]; source: TableMetadata | undefined },
-): Promise<number> {
-  const { catalog, storage, clock, signal } = table.ports
+interface Sweep extends Pick<CleaningOptions, 'source'> {
+  readonly metadata: TableMetadata
+  readonly expired: readonly Snapshot[]
+  readonly ofCopies: readonly Snapshot[]
+}
+
+async function sweep(table: IcebergTable, { metadata, expired, ofCopies, source }: Sweep): Promise<number> {
+  const { storage, clock } = table.ports
   const visited = new Set<string>()
   // If any file of a kept snapshot cannot be read, nothing is deleted.
   const reached = await namesIn(table, metadata.snapshots, { visited, mayBeAbsent: false })
-  const copies = (await catalog.copiesOf?.({ name: table.name, uuid: metadata['table-uuid'] }, signal)) ?? []
   // A copy may have been registered from metadata whose oldest snapshots were already swept.
-  const ofCopies = copies.flatMap((copy) => copy.snapshots)
   for (const name of await namesIn(table, ofCopies, { visited, mayBeAbsent: true })) reached.add(name)
   const released = await namesIn(table, expired, { visited, mayBeAbsent: true })
   const facts = { table: metadata, source, reached, released }

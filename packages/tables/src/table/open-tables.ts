@@ -56,13 +56,14 @@ export async function openTables(options: TablesOptions): Promise<Tables> {
 }
 
 async function catalogOf(options: TablesOptions): Promise<{ catalog: Catalog; storage: Storage }> {
-  const { warehouse = '', catalog: access, openStore, clock, random, http = httpRequest } = options
+  const { warehouse = '', catalog: access, openStore, clock, timers, random, http = httpRequest } = options
   if (access !== undefined) {
     const [, name, storeOptions] = /^([^?]*)(.*)$/s.exec(warehouse)!
     const catalog = new RestCatalog(new RestClient(access, { http, clock }), {
       ...access,
       warehouse: name || undefined,
       clock,
+      timers,
     })
     return { catalog, storage: new Storage(openStore, storeOptions) }
   }

@@ -67,6 +67,7 @@ export class Lake {
     const catalog = this.#isRest
       ? new RestCatalog(new RestClient(CATALOG, { http: this.server.http, clock: this.clock }), {
           ...CATALOG,
+          timers: TIMERS,
           clock: this.clock,
         })
       : new WarehouseCatalog(WAREHOUSE, ports)
