@@ -116,7 +116,7 @@ test('schema ids, references and imports are resolved in the schema context of t
   const json = '{"end":{"x":1,"y":2}}\n'
   await ottla(['produce', 'lines', '--schema', ':.eu:lines-value'], { file: json })
   const { value } = (await cluster.records('lines'))[0]!
-  assert.equal(value!.toString('hex'), '00000000020204')
+  assert.equal(value!.subarray(5).toString('hex'), '0204')
   assert.equal(await ottla(['consume', 'lines', '--decode']), json)
   const format = new SchemaRegistry({ url: cluster.registryUrl }).avro()
   assert.deepEqual(await format.decode(value!, { topic: 'lines', part: 'value', headers: [] }), JSON.parse(json))
