@@ -5,8 +5,8 @@
  * Every header of a replica's range is checked. A consumer's range skips those that this process has appended or checked, unless it has
  * missed a page in the cache since then (`Segment.checked`).
  *
- * A range is sent unread, so its CRCs cannot be checked. With `isChecked`, only the bytes of `Segment.checked` are therefore lent. All others
- * are read once, which checks their CRCs and adds them.
+ * A range is sent unread, so its CRCs cannot be checked. With `isChecked`, only the bytes of `Segment.checked` are therefore lent. All
+ * others are read once, which checks their CRCs and adds them.
  */
 import type { FileSender, FileSpan } from '@ottla/base/sending'
 import type { LeaderEpochs } from './files/leader-epochs.ts'

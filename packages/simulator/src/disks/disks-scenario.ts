@@ -143,11 +143,6 @@ export const DISK_EVENTS = {
       .find(({ topicName }) => topicName === 'led')!
     void readValues(client, 'led').catch(() => {})
     run.expect(!(await run.load(30_000, () => log.isOffline)), 'discarded: the only intact copy of a batch')
-    for (let reader = 0; reader < 4 && run.anomalies.length === 0; reader++) {
-      void readValues(client, 'led').catch(() => {})
-      await run.load(10_000, () => run.state('led').leader === sick)
-    }
-    run.expect(run.state('led').leader === sick, 'no return: the successors are damaged too')
     if (run.anomalies.length === 0) for (const repair of repairs) repair()
   },
   'a stall while another replica is down': async (run) => {

@@ -9,7 +9,7 @@ import type { Clock, Timers } from '@ottla/base/time'
 import type { TransferRequest } from '../../cluster/commands/partition-commands.ts'
 
 /**
- * For how many timeouts of the drain batches are held if the leader does not change after all, for example because the controller has failed.
+ * If the leader does not change after all, as when the controller fails, the hold lasts this many times the drain's timeout.
  * A slow disk gets a longer timeout, and also needs longer to store the metadata with the new leader.
  */
 const HOLD_TIMEOUTS = 3
