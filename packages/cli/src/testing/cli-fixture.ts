@@ -1,5 +1,6 @@
 /** Shared helpers for the command-line tests, which run a command in the test's own process with in-memory files. */
 
+import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
 import { MemoryDisk } from '@ottla/base/disk'
 import type { MemoryNetwork } from '@ottla/base/network'
@@ -71,7 +72,22 @@ interface InMemory {
 }
 
 /** Runs a command against the broker named `own` on an in-memory network. `text` contains both output streams. */
-export async function runInMemory(
+export function runInMemory(cluster: InMemory, args: readonly string[], disk?: MemoryDisk) {
+  return cluster.time.until(startInMemory(cluster, args, disk))
+}
+
+/** Returns a command line for a cluster whose time advances by itself. A command must exit with `code`. Spaces in its output are squeezed. */
+export function commandLine(cluster: InMemory) {
+  return async (line: string, { code = 0, file = '' } = {}): Promise<string> => {
+    const disk = new MemoryDisk()
+    disk.replaceFile('/file', Buffer.from(file))
+    const outcome = await startInMemory(cluster, line.split(' '), disk)
+    assert.equal(outcome.code, code, `${line}: ${outcome.text}`)
+    return outcome.text.replaceAll(/ +/g, ' ').replaceAll(/^ | $/gm, '')
+  }
+}
+
+async function startInMemory(
   {
     time,
     network,
@@ -97,7 +113,8 @@ export async function runInMemory(
     ...(runShell && { runShell }),
     openClient: (bootstrap: string) => openClient({ bootstrap, ports }),
   }
-  const code = await time.until(runCommand([...args, '--bootstrap', 'own:9092'], context))
+  const option = args[0] === 'kafka-script' ? '--bootstrap-server' : '--bootstrap'
+  const code = await runCommand([...args, option, 'own:9092'], context)
   return { code, text }
 }
 

@@ -9,7 +9,7 @@ import { runInMemory } from './cli-fixture.ts'
 export const INTERRUPT_MS = 10_000
 
 export async function scriptedBroker() {
-  const { time, network } = await fakeCluster()
+  const { time, network } = await fakeCluster({ isAlone: true })
   const broker = await FakeBroker.start(network.join('own'), 9092)
   const address = { host: 'own', port: 9092 }
   const metadata = metadataResponse({ names: ['t'], partitions: 2 })

@@ -13,7 +13,7 @@ import { runInMemory } from './cli-fixture.ts'
 /** Commands are bootstrapped at broker 1. Broker 1002 shares the host of broker 2, as with `brokers.per.host`. */
 export async function threeMachines(common: Readonly<Record<string, string>> = {}) {
   await loadedApis()
-  const [time, store, files] = [new FakeTime(), new MemoryStore(), new MemoryDisk()]
+  const [time, store, files] = [new FakeTime({ isAlone: true }), new MemoryStore(), new MemoryDisk()]
   const network = new MemoryNetwork({ timers: time })
   const brokers = new Map<number, Broker>()
   let starts = 0

@@ -20,7 +20,7 @@ const CASES: [rule: string, seen: string[], hosts: string[]][] = [
 for (const [rule, seen, hosts] of CASES) {
   test(rule, async () => {
     await loadedApis()
-    const [time, store] = [new FakeTime(), new MemoryStore()]
+    const [time, store] = [new FakeTime({ isAlone: true }), new MemoryStore()]
     const network = new MemoryNetwork({ timers: time })
     await using stack = new AsyncDisposableStack()
     const stop = (part: AsyncDisposable) => time.until(Promise.resolve(part[Symbol.asyncDispose]()))

@@ -17,7 +17,7 @@ export async function startCluster(
   settings: Record<string, string> = {},
 ) {
   await loadedApis()
-  const [time, store] = [new FakeTime(), new MemoryStore()]
+  const [time, store] = [new FakeTime({ isAlone: true }), new MemoryStore()]
   const network = new MemoryNetwork({ timers: time })
   const stop = (part: AsyncDisposable) => time.until(Promise.resolve(part[Symbol.asyncDispose]()))
   const portsOn = (host: string, seed: number) => {
