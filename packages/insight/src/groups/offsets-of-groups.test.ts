@@ -7,17 +7,27 @@ import { Broker } from '@ottla/broker'
 import { openClient } from '@ottla/client'
 import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
+import { FIRST, onTwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import { errorCode, type RequestOf, type ResponseOf } from '@ottla/protocol'
-import type { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { offsetsOfGroups } from './offsets-of-groups.ts'
 
 const GROUPS = { first: [0], second: [0], third: [1], both: [0, 1] }
 
 /** Wraps each request. `listed` has the partitions of a ListOffsets request. */
 type Around = (
-  request: { api: string; value: unknown; listed: number[]; signal: AbortSignal | undefined },
+  request: { api: string; value: unknown; listed: number[] },
   send: () => Promise<ResponseOf<typeof ListOffsets>>,
 ) => Promise<unknown>
+
+function lagText(rows: readonly { lag: number }[] | Error): string {
+  return rows instanceof Error
+    ? rows.message
+    : rows
+        .map(({ lag }) => lag)
+        .sort()
+        .join()
+}
 
 /** Each group has read the one record of its partitions. */
 async function open(t: TestContext, around: Around) {
@@ -38,16 +48,14 @@ async function open(t: TestContext, around: Around) {
     const connection = await to(...target)
     const request = (api: typeof ListOffsets, value: RequestOf<typeof api>, options?: { signal?: AbortSignal }) => {
       const listed = api.name === 'ListOffsets' ? value.topics[0]!.partitions.map((one) => one.partitionIndex) : []
-      return around({ api: api.name, value, listed, signal: options?.signal }, () =>
-        connection.request(api, value, options),
-      )
+      return around({ api: api.name, value, listed }, () => connection.request(api, value, options))
     }
     return withProperty(connection, 'request', request)
   })
   const lags = async (timers: Timers = new FakeTime()) => {
     const timed = withProperty(client, 'ports', { ...client.ports, timers })
     const found = await offsetsOfGroups(timed, Object.keys(GROUPS), { timeoutMs: 5_000 })
-    return found.map((rows) => (rows instanceof Error ? rows.message : rows.map(({ lag }) => lag).join()))
+    return found.map(lagText)
   }
   return { lags, append, timers: client.ports.timers }
 }
@@ -64,38 +72,34 @@ test('groups share one request for end offsets, and its retry after a leader has
   assert.deepEqual(asked, [[0, 1], [1]])
 })
 
-test('a partition that fails, or does not respond, fails only the groups that read it', async (t) => {
-  for (const hangs of [false, true]) {
-    const time = new FakeTime()
-    let timedOut = false
-    const { lags } = await open(t, async ({ listed, signal }, send) => {
-      if (!listed.includes(1)) return await send()
-      if (hangs && signal !== undefined) {
-        time.advance(5_000)
-        timedOut = signal.aborted
-      }
-      throw new Error('planted')
-    })
-    assert.deepEqual([await lags(time), timedOut], [['0', '0', 'planted', 'planted'], hangs])
-  }
+test('a partition that fails affects only the groups that read it', async (t) => {
+  const { lags } = await open(t, ({ listed }, send) =>
+    listed.includes(1) ? Promise.reject(new Error('planted')) : send(),
+  )
+  assert.deepEqual(await lags(), ['0', '0', 'planted', 'planted'])
 })
 
-test('the end offsets of a slow leader are used when they arrive', async (t) => {
-  const time = new FakeTime()
-  let requests = 0
-  const { lags, append } = await open(t, async ({ listed, signal }, send) => {
-    if (listed.length === 0) return await send()
-    // A repeated request sees a later end offset than the first.
-    if (++requests > 1) return await append(0).then(send)
-    const response = await send()
-    time.advance(5_500)
-    signal?.throwIfAborted()
-    return response
-  })
-  const found = await lags(time)
-  t.todo('A slow leader delays the lag of groups by five more seconds')
-  assert.deepEqual(found, ['0', '0', '0', '0,0'])
-})
+test(
+  'a slow leader is asked once, and delays the lags only by its own time',
+  onTwoBrokers(async ({ time, client, fill, commit, faults }) => {
+    await fill('a')
+    const groups = { first: 'a0=3', second: 'a1=4', both: 'a0=2 a1=4' }
+    for (const [name, offsets] of Object.entries(groups)) await commit(name, offsets)
+    for (const [fails, expected] of [
+      [false, ['1', '0', '0,2']],
+      [true, ['1', 'planted', 'planted']],
+    ] as const) {
+      faults.on(ListOffsets, async (_, send, address) => {
+        if (address === FIRST) return await send()
+        await time.sleep(6_000)
+        return await (fails ? Promise.reject(new Error('planted')) : send())
+      })
+      const startMs = time.monotonicMs()
+      const found = await offsetsOfGroups(client, Object.keys(groups), { timeoutMs: 5_000 })
+      assert.deepEqual([found.map(lagText), Math.round((time.monotonicMs() - startMs) / 1_000)], [expected, 6])
+    }
+  }),
+)
 
 test('records that arrive while one coordinator is slow are no lag of the other groups', async (t) => {
   const listedFirst = Promise.withResolvers<void>()
@@ -106,5 +110,5 @@ test('records that arrive while one coordinator is slow are no lag of the other 
     return response
   })
   const appended: Promise<unknown> = listedFirst.promise.then(() => append(0))
-  assert.deepEqual(await lags(timers), ['0', '1', '0', '1,0'])
+  assert.deepEqual(await lags(timers), ['0', '1', '0', '0,1'])
 })

@@ -17,7 +17,7 @@ interface Committed {
   readonly positions: readonly GroupPosition[]
 }
 
-/** Returns the result or the error of each group, in the order of the names. */
+/** Returns the result or the error of each group, in the order of the names. A group's offsets are in no particular order. */
 export async function offsetsOfGroups(
   client: Client,
   names: readonly string[],
@@ -25,7 +25,7 @@ export async function offsetsOfGroups(
 ): Promise<(GroupOffset[] | Error)[]> {
   const results = new Map<string, GroupOffset[] | Error>()
   const lingering: Committed[] = []
-  const requests: Promise<ReadonlyMap<string, GroupOffset[]>>[] = []
+  const requests: Promise<ReadonlyMap<string, GroupOffset[] | Error>>[] = []
   let timer: Timer | undefined
   const flush = (): void => {
     timer?.cancel()
@@ -42,24 +42,36 @@ export async function offsetsOfGroups(
   return await inParallel(names, async (name) => results.get(name) ?? (await readAlone(name)))
 }
 
-/** Returns no group if any partition fails. */
+/**
+ * Asks each leader once. If that fails, the leader's groups are left out, so that each asks alone and gets its own error. They get the shared
+ * error only if their time is up.
+ */
 async function sharedLags(
   client: Client,
   groups: readonly Committed[],
   { timeoutMs }: { readonly timeoutMs: number },
-): Promise<ReadonlyMap<string, GroupOffset[]>> {
-  const timeout = new AbortController()
-  const { signal } = timeout
-  const timer = client.ports.timers.after(timeoutMs, () => timeout.abort())
-  const positions = groups.map((group) => group.positions)
-  try {
-    await client.metadata.findAll([...new Set(positions.flat().map(({ topic }) => topic))], { signal })
-    const offsets = await withLags(client, positions, { timeoutMs: SHARED_RETRY_MS, signal })
-    return new Map(groups.map(({ name }, i) => [name, offsets[i]!]))
-  } catch {
-    // Each group then asks alone, and gets its own error.
-    return new Map()
-  } finally {
-    timer.cancel()
+): Promise<ReadonlyMap<string, GroupOffset[] | Error>> {
+  const { clock } = client.ports
+  const deadlineMs = clock.monotonicMs() + timeoutMs
+  const rows = groups.flatMap(({ name, positions }) => positions.map((position) => ({ name, position })))
+  // This only saves a request for each topic: `withLags` looks up those that are missing.
+  await client.metadata.findAll([...new Set(rows.map(({ position }) => position.topic))]).catch(() => {})
+  const byLeader = Map.groupBy(
+    rows,
+    ({ position }) => client.metadata.leader(position.topic, position.partition)?.leaderId,
+  )
+  const found = new Map(groups.map(({ name }): [string, GroupOffset[]] => [name, []]))
+  const errors = new Map<string, Error>()
+  const ask = async (led: typeof rows): Promise<void> => {
+    try {
+      const positions = led.map(({ position }) => [position])
+      const offsets = await withLags(client, positions, { timeoutMs: SHARED_RETRY_MS })
+      for (const [i, { name }] of led.entries()) found.get(name)?.push(...offsets[i]!)
+    } catch (error) {
+      for (const { name } of led) found.delete(name)
+      if (clock.monotonicMs() >= deadlineMs) for (const { name } of led) errors.set(name, error as Error)
+    }
   }
+  await Promise.all(byLeader.values().map(ask))
+  return new Map<string, GroupOffset[] | Error>([...found, ...errors])
 }
