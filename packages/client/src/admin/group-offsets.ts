@@ -151,7 +151,8 @@ export async function alterGroupOffsets(
     () => commitOnce(coordinator, { offsets, identity: null, ...abortOf(options) }),
     boundsOf(options),
   )
-  const isOther = outcomes.length > 0 && outcomes.every(({ error }) => error === 'GROUP_ID_NOT_FOUND')
+  // A topic that is denied or unknown has its own error, whatever the type of the group.
+  const isOther = outcomes.some(({ error }) => error === 'GROUP_ID_NOT_FOUND')
   if (isOther) return await alterShareOffsets(coordinator, offsets, options)
   return outcomes.map(({ topic, partition, error }) => {
     const what = `set the offset of "${topic}-${partition}" in group "${groupId}"`
