@@ -2,10 +2,10 @@
 
 import type { Client } from '@ottla/client'
 import { type ConfigChange, type ConfigResource, describeConfigs, incrementalAlterConfigs } from '@ottla/client/admin'
+import { retryChange } from '@ottla/insight/changes'
 import { parsePair, UsageError } from './arguments.ts'
 import { type CommandContext, print } from './context.ts'
 import { throwFirst } from './exit-codes.ts'
-import { retryChange } from './retry-change.ts'
 
 /** Throws UsageError if neither option is given. */
 export function changesOf(options: { set?: readonly string[]; unset?: readonly string[] }): ConfigChange[] {

@@ -108,6 +108,8 @@ export type DeletionPlan = readonly {
 
 export interface Deletion {
   readonly plan: DeletionPlan
+  /** The id of the topic before the preview. If the topic has been recreated since, the deletion is rejected with 409. */
+  readonly topicId?: string
 }
 
 /**

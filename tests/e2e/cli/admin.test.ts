@@ -124,20 +124,6 @@ test('offsets can be looked up by position and time, and records before an offse
   assert.match(await ottla([...deletion, 'beginning'], { code: 2 }), /expected end/)
 })
 
-test('delete-records deletes nothing for a future timestamp, an out-of-range offset or an unknown partition', async () => {
-  await topicWithRecords('ledger')
-  const rejected = async (code: number, ...args: string[]) =>
-    await ottla(['topic', 'delete-records', 'ledger', '--before', ...args], { code })
-  assert.match(
-    await rejected(2, '2262-01-01'),
-    /2262-01-01T.* is in the future, so all records would be deleted.*--before end/,
-  )
-  assert.match(await rejected(1, '4'), /Nothing was deleted, .*: partition 1 ends at 0/)
-  assert.match(await rejected(4, '4', '--partitions', '0,7'), /no partition 7: it has 2/)
-  assert.match(await ottla(['topic', 'offsets', 'ledger', '--at', 'beginning']), /ledger +0 +0/)
-  assert.match(await ottla(['topic', 'delete-records', 'ledger', '--before', 'end']), / 0 +10 +0 +10\n +1 +0 +0 +0\n$/)
-})
-
 test('previews and executes a reassignment file, and lists unhealthy partitions', async () => {
   await topicWithRecords('moved')
   const partitions = [{ topic: 'moved', partition: 0, replicas: [2], log_dirs: ['any'] }]
@@ -248,22 +234,6 @@ test('commands warn about likely mistakes, such as a nonexistent topic or a futu
   assert.match(await ottla([...resetTo, '10']), /^TOPIC/)
   await ottla(['topic', 'alter', 'typed', '--set', 'min.insync.replicas=2'])
   assert.match(await ottla(['topic', 'list', '--under-min-isr']), /^TOPIC.*\ntyped +0 +1 +1 +1\ntyped +1 +1 +1 +1\n$/)
-})
-
-test('with --dry-run, delete commands show what they would delete, and delete nothing', async () => {
-  await topicWithRecords('kept')
-  await alterGroupOffsets(client, 'kept', { offsets: [{ topic: 'kept', partition: 0, offset: 7 }] })
-  const deletions: [args: string[], shown: RegExp][] = [
-    [['topic', 'delete', 'kept'], /^topic: +kept\n[\s\S]* 0 +1 +1 +1 +0 +10\n/],
-    [['group', 'delete-offsets', 'kept', '--topic', 'kept'], /^TOPIC.*\nkept +0 +7\n/],
-    [['group', 'delete', 'kept'], /^group: +kept\n[\s\S]*kept +0 +7 +10 +3/],
-  ]
-  for (const [args, shown] of deletions) {
-    const text = await ottla([...args, '--dry-run'])
-    assert.match(text, shown)
-    assert.match(text, /\nNothing was deleted \(--dry-run\)\.\n$/)
-  }
-  assert.match(await ottla(['group', 'describe', 'kept']), /kept +0 +7 +10 +3/)
 })
 
 test('an admin request whose response was lost is applied once, and reported as successful', async () => {

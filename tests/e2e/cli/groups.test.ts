@@ -284,62 +284,6 @@ test('consume --group --count commits exactly the records that it wrote', async 
   assert.equal(new Set([...first, ...second]).size, 30)
 })
 
-test('reset-offsets prints its plan, and changes offsets only with --execute', async () => {
-  await using it = await fixture()
-  await it.produce(0, 30)
-  await output(it.bootstrap, ['consume', 't', '--group', 'g', '--count', '30'])
-  const reset = ['group', 'reset-offsets', 'g']
-  const plan = await output(it.bootstrap, [...reset, '--topic', 't:0', '--to', '4'])
-  assert.match(plan, /TOPIC {2}PARTITION {2}CURRENT {2}NEW {2}END {2}LAG\nt +0 +10 +4 +10 +6\nNothing was changed/)
-  const offsets = async (): Promise<number[]> => (await listGroupOffsets(it.client, 'g')).map(({ offset }) => offset)
-  assert.deepEqual(await offsets(), [10, 10, 10])
-  const cases: readonly (readonly [string[], number[]])[] = [
-    [
-      ['--topic', 't:0', '--to', '4'],
-      [4, 10, 10],
-    ],
-    [
-      ['--all-topics', '--shift-by', '-3'],
-      [1, 7, 7],
-    ],
-    [
-      ['--all-topics', '--shift-by=100'],
-      [10, 10, 10],
-    ],
-    [
-      ['--topic', 't:1-2', '--to=-2'],
-      [10, 8, 8],
-    ],
-    [
-      ['--topic', 't', '--to', 'earliest'],
-      [0, 0, 0],
-    ],
-    [
-      ['--all-topics', '--to', 'latest'],
-      [10, 10, 10],
-    ],
-    [
-      ['--all-topics', '--by-duration', 'P1D'],
-      [0, 0, 0],
-    ],
-    [
-      ['--all-topics', '--to', '2100-01-01'],
-      [10, 10, 10],
-    ],
-    [
-      ['--from-file', 'plan.csv'],
-      [3, 10, 5],
-    ],
-  ]
-  for (const [args, expected] of cases) {
-    const text = await output(it.bootstrap, [...reset, ...args, '--execute'], { 'plan.csv': 't,0,3\nt,2,5\n' })
-    assert.match(text, /The offsets were reset/)
-    assert.deepEqual(await offsets(), expected, args.join(' '))
-  }
-  const again = await output(it.bootstrap, ['consume', 't', '--group', 'g', '--count', '12'])
-  assert.equal(again.trim().split('\n').length, 12)
-})
-
 test('groups can be listed and deleted with their offsets, and an unknown group causes exit code 4', async () => {
   await using it = await fixture()
   await it.produce(0, 3)

@@ -2,20 +2,21 @@
  * Plans the changes to ACLs. Deny rules are created before allow rules and deleted after them, so that no intermediate state permits
  * what both the old and the new ACLs deny.
  */
-import { type Acl, createAcls, deleteAcls, listAcls } from '@ottla/client/admin'
-import { ruleText } from '../commands/acl.ts'
+import { type Acl, listAcls } from '@ottla/client/admin'
+import { ruleText } from '@ottla/insight/access'
+import { addAcls, errorsOf, removeAcls } from '@ottla/insight/changes'
 import { throwFirst } from '../exit-codes.ts'
 import type { Change, Planning } from './change.ts'
 
 export async function aclChanges(declared: readonly Acl[], { client, signal, prune }: Planning): Promise<Change[]> {
   const [wanted, existing] = [byKey(declared), byKey(await listAcls(client, {}, { signal }))]
   const creations = missingFrom(existing, wanted).map((acl): Change => {
-    const execute = async () => throwFirst((await createAcls(client, [acl], { signal })).map(({ error }) => error))
+    const execute = async () => throwFirst(errorsOf(await addAcls(client, [acl], { signal })))
     return { action: 'create', ...described(acl), execute }
   })
   const unlisted = prune.has('acls') ? missingFrom(wanted, existing).toReversed() : []
   const deletions = unlisted.map((acl): Change => {
-    const execute = async () => void (await deleteAcls(client, [acl], { signal }))
+    const execute = async () => throwFirst(errorsOf(await removeAcls(client, [acl], { signal })))
     return { action: 'delete', ...described(acl), execute }
   })
   return [...creations, ...deletions]

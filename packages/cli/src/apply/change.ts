@@ -10,8 +10,8 @@ export interface Change {
   readonly detail: string
   /** A line for each way in which the change puts records at risk. */
   readonly warnings?: readonly string[]
-  /** Makes the change. `mayBeDone` is true if an earlier attempt has an unknown outcome. */
-  readonly execute: (mayBeDone: boolean) => Promise<void>
+  /** Makes the change, and retries it while its outcome is unknown. */
+  readonly execute: () => Promise<void>
 }
 
 /** What a planner needs. Planning changes nothing, and throws if the cluster cannot be made to match the file. */

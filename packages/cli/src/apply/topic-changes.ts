@@ -12,6 +12,7 @@ import {
   type TopicDescription,
 } from '@ottla/client/admin'
 import { canonical, TOPIC_KEYS } from '@ottla/config'
+import { retryChange } from '@ottla/insight/changes'
 import { replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
 import { CLUSTER_SPECIFIC_SETTINGS } from '../commands/topic-like.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
@@ -50,11 +51,11 @@ async function creation(declared: DeclaredTopic, { client, signal }: Planning): 
   throwFirst([planned.error])
   const size = [countOf(planned.partitions, 'partition'), `replication factor ${planned.replicationFactor}`]
   const detail = [...size, ...Array.from(settings, (pair) => pair.join('='))].join(', ')
-  const execute = async (mayBeDone: boolean): Promise<void> => {
+  const attempt = async (mayBeDone: boolean): Promise<void> => {
     const { error } = (await createTopics(client, [topic], { signal }))[0]!
     if (!mayBeDone || error?.error !== 'TOPIC_ALREADY_EXISTS') throwFirst([error])
   }
-  return { action: 'create', kind: 'topic', name, detail, execute }
+  return { action: 'create', kind: 'topic', name, detail, execute: () => retryChange(client, attempt, { signal }) }
 }
 
 async function alterations(declared: DeclaredTopic, found: TopicDescription, planning: Planning): Promise<Change[]> {
@@ -92,12 +93,12 @@ async function growth(
   const grow = async (validateOnly: boolean) =>
     (await createPartitions(client, [{ name, total }], { validateOnly, signal }))[0]!.error
   throwFirst([await grow(true)])
-  const execute = async (mayBeDone: boolean): Promise<void> => {
+  const attempt = async (mayBeDone: boolean): Promise<void> => {
     const error = await grow(false)
     if (!mayBeDone || error?.error !== 'INVALID_PARTITIONS') throwFirst([error])
   }
   const detail = `partitions: ${length} -> ${total}; keys will map to other partitions`
-  return [{ action: 'alter', kind: 'topic', name, detail, execute }]
+  return [{ action: 'alter', kind: 'topic', name, detail, execute: () => retryChange(client, attempt, { signal }) }]
 }
 
 async function settingChanges(
@@ -131,7 +132,8 @@ async function settingChanges(
   const remedyOf = (key: string, value: string) =>
     `To keep it, add "${key}: ${value}" to the topic's settings in the file.`
   const warnings = await settingWarnings({ topic: name, entries, changes, remedyOf }, planning)
-  return [{ action: 'alter', kind: 'topic', name, detail, warnings, execute: () => alter(false) }]
+  const execute = () => retryChange(client, () => alter(false), { signal })
+  return [{ action: 'alter', kind: 'topic', name, detail, warnings, execute }]
 }
 
 /** Brokers may report a value in its canonical form, such as `true` for `True`. */
@@ -166,7 +168,7 @@ async function deletion({ name, topicId }: TopicDescription, { client, signal }:
     throw new CommandError(
       `Cannot prune topic "${name}": it has deletion.protection=true. List it, or set that to false`,
     )
-  const execute = async (): Promise<void> => {
+  const attempt = async (): Promise<void> => {
     const now = (await describeTopics(client, [name], { signal }))[0]!
     if (now.error?.error === 'UNKNOWN_TOPIC_OR_PARTITION') return
     throwFirst([now.error])
@@ -174,5 +176,11 @@ async function deletion({ name, topicId }: TopicDescription, { client, signal }:
     if (now.topicId !== topicId) return
     throwFirst((await deleteTopics(client, [name], { signal })).map(({ error }) => error))
   }
-  return { action: 'delete', kind: 'topic', name, detail: 'with all its records', execute }
+  return {
+    action: 'delete',
+    kind: 'topic',
+    name,
+    detail: 'with all its records',
+    execute: () => retryChange(client, attempt, { signal }),
+  }
 }

@@ -1,11 +1,12 @@
 /** Plans the changes to SCRAM users. No API returns or compares a password, so a declared password is always set. */
 import { dirname, isAbsolute, join } from 'node:path'
 import { decodeText } from '@ottla/base'
-import { deleteUserCredential, listUserCredentials, setUserCredential, type UserCredential } from '@ottla/client/admin'
+import { listUserCredentials, type UserCredential } from '@ottla/client/admin'
 import { PASSWORD_BYTES_MAX, unusableName } from '@ottla/insight/access'
+import { errorsOf, removeCredentials, setPassword } from '@ottla/insight/changes'
 import { UsageError } from '../arguments.ts'
 import type { CommandContext } from '../context.ts'
-import { NotFoundError } from '../exit-codes.ts'
+import { NotFoundError, throwFirst } from '../exit-codes.ts'
 import type { Change, Planning } from './change.ts'
 import type { DeclaredUser } from './declaration.ts'
 
@@ -34,7 +35,7 @@ export async function userChanges(declared: readonly DeclaredUser[], planning: U
       kind: 'user',
       name,
       detail: exists ? `${mechanism}; the password is set, whether or not it differs` : mechanism,
-      execute: () => setUserCredential(client, { user: name, mechanism, password }, { signal }),
+      execute: () => setPassword(client, { user: name, mechanism, password }, { signal }),
     })
   }
   if (!prune.has('users')) return changes
@@ -68,10 +69,7 @@ async function passwordOf({ name, password }: DeclaredUser, { context, path }: U
 }
 
 function deletion({ user, mechanism }: UserCredential, { client, signal }: Planning): Change {
-  const execute = async (): Promise<void> => {
-    await deleteUserCredential(client, { user, mechanism }, { signal }).catch((error: { readonly error?: unknown }) => {
-      if (error.error !== 'RESOURCE_NOT_FOUND') throw error
-    })
-  }
+  const execute = async () =>
+    throwFirst(errorsOf(await removeCredentials(client, [{ user, mechanism }], { ifExists: true, signal })))
   return { action: 'delete', kind: 'user', name: user, detail: mechanism, execute }
 }

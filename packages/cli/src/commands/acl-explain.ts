@@ -1,10 +1,9 @@
 /** Implements `ottla acl explain`, which prints a broker's decisions and their reasons. */
 import { type AccessDecision, type AccessExplanation, explainAccess } from '@ottla/client/admin'
-import { type AccessOptions, accessQueryOf, labelOf } from '@ottla/insight/access'
+import { type AccessOptions, accessQueryOf, labelOf, ruleText } from '@ottla/insight/access'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { DeniedError } from '../exit-codes.ts'
 import { fields, json, table } from '../output.ts'
-import { ruleText } from './acl.ts'
 
 export interface ExplainOptions extends BrokerOptions, AccessOptions {
   readonly json?: boolean

@@ -1,5 +1,6 @@
 /** Implements `ottla acl list`, `add` and `remove`. */
-import { type Acl, type AclQuery, createAcls, deleteAcls, listAcls } from '@ottla/client/admin'
+import { printable } from '@ottla/base'
+import { type Acl, type AclQuery, listAcls } from '@ottla/client/admin'
 import {
   type AclOptions,
   aclsOf,
@@ -9,11 +10,12 @@ import {
   principalOf,
   type ResourceNames,
   resourcesOf,
+  ruleText,
 } from '@ottla/insight/access'
+import { addAcls, errorsOf, planAclRemoval, removeAcls } from '@ottla/insight/changes'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { json, NOTHING_DELETED, table } from '../output.ts'
-import { retryChange } from '../retry-change.ts'
 
 export interface ResourceOptions extends BrokerOptions, ResourceNames {
   readonly json?: boolean
@@ -43,12 +45,10 @@ export async function add(context: CommandContext, principal: string, options: P
   const acls = aclsOf(principal, options)
   const notes = new Set(acls.map(checkedAcl).filter((note) => note !== null))
   await using client = await context.openClient(options.bootstrap)
-  const { signal } = context
-  const outcomes = await retryChange(client, async () => await createAcls(client, acls, { signal }), { signal })
-  const added = acls.filter((_, index) => outcomes[index]!.error === null)
-  if (added.length > 0) await show(context, added, options)
+  const result = await addAcls(client, acls, { signal: context.signal })
+  if (result.done.length > 0) await show(context, result.done, options)
   for (const note of notes) context.streams.writeError(note)
-  throwFirst(outcomes.map(({ error }) => error))
+  throwFirst(errorsOf(result))
 }
 
 export async function remove(
@@ -63,22 +63,16 @@ export async function remove(
   )
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
-  const removed = new Map<string, Acl>()
-  const keep = (acls: readonly Acl[]): void => {
-    for (const acl of acls) removed.set(JSON.stringify(acl), acl)
+  if (options.dryRun === true) {
+    await show(context, await planAclRemoval(client, queries, { signal }), options)
+    return context.streams.writeError(NOTHING_DELETED)
   }
-  await retryChange(
-    client,
-    async () => {
-      // List the ACLs before deleting them. If the delete response is lost, only this listing shows which ACLs existed.
-      for (const query of queries) keep(await listAcls(client, query, { signal }))
-      if (options.dryRun !== true) keep(await deleteAcls(client, queries, { signal }))
-    },
-    { signal },
-  )
-  await show(context, [...removed.values()], options)
-  if (options.dryRun === true) context.streams.writeError(NOTHING_DELETED)
-  else if (removed.size === 0) context.streams.writeError('No ACL matches: nothing was removed.\n')
+  const { done, failed } = await removeAcls(client, queries, { signal })
+  if (done.length > 0 || failed.length === 0) await show(context, done, options)
+  if (done.length > 0)
+    for (const { part } of failed) context.streams.writeError(`Not removed: ${printable(ruleText(part))}\n`)
+  throwFirst(errorsOf({ failed }))
+  if (done.length === 0) context.streams.writeError('No ACL matches: nothing was removed.\n')
 }
 
 async function show(context: CommandContext, acls: readonly Acl[], options: ResourceOptions): Promise<void> {
@@ -92,10 +86,4 @@ async function show(context: CommandContext, acls: readonly Acl[], options: Reso
     acl.host,
   ])
   await print(context, table(['PRINCIPAL', 'PERMISSION', 'OPERATION', 'RESOURCE', 'NAME', 'HOST'], rows))
-}
-
-/** Describes what an ACL allows or denies, for example `allow read on topic app-…`. */
-export function ruleText(acl: Acl): string {
-  const resource = `${labelOf(acl.resourceType)} ${acl.resourceName}${acl.patternType === 'prefixed' ? '…' : ''}`
-  return `${acl.permission} ${acl.operation} on ${resource}${acl.host === '*' ? '' : ` from ${acl.host}`}`
 }

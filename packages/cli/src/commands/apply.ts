@@ -10,7 +10,6 @@ import { type UserPlanning, userChanges } from '../apply/user-changes.ts'
 import { parseKnown, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { countOf, json, table } from '../output.ts'
-import { retryChange } from '../retry-change.ts'
 
 export interface ApplyOptions extends BrokerOptions {
   readonly execute?: boolean
@@ -34,7 +33,7 @@ export async function apply(context: CommandContext, path: string, options: Appl
   const all = countOf(changes.length, 'change')
   if (options.execute !== true) return await report(`Nothing was changed: add --execute to make ${all}.\n`)
   for (const [done, change] of changes.entries()) {
-    await retryChange(client, change.execute, { signal }).catch((error: unknown) => {
+    await change.execute().catch((error: unknown) => {
       streams.writeError(`Stopped after ${done} of ${all}. Run the command again to make the others.\n`)
       throw error
     })

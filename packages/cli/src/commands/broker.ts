@@ -12,13 +12,13 @@ import {
   unregisterBroker,
 } from '@ottla/client/admin'
 import { BrokersUnreachableError, UnsupportedVersionError } from '@ottla/client/errors'
+import { retryChange } from '@ottla/insight/changes'
 import { UsageError } from '../arguments.ts'
 import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
 import { bytesText, json, table } from '../output.ts'
 import { checkSelection, selectedBrokers } from '../registered-brokers.ts'
-import { retryChange } from '../retry-change.ts'
 
 /** Throws NotFoundError if one of these brokers is not in the cluster. */
 async function openClient(

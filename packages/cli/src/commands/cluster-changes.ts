@@ -1,10 +1,10 @@
 /** Implements `ottla cluster elect-leaders` and `features`. */
 import { describeFeatures, electLeaders, updateFeatures } from '@ottla/client/admin'
+import { retryChange } from '@ottla/insight/changes'
 import { parsePair, parseWhole, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { json, table } from '../output.ts'
-import { retryChange } from '../retry-change.ts'
 import { parseTopicPartitions, resolvePartitions } from '../topic-partitions.ts'
 
 const LEVEL_MAX = 32_767

@@ -14,13 +14,13 @@ import {
   type MarkedBatch,
   markedBatches,
 } from '@ottla/client/consumer'
+import { readerOf } from '@ottla/insight/offsets'
 import { parsePartitions, parsePosition, UsageError } from '../arguments.ts'
 import { ByteSink } from '../byte-sink.ts'
 import { type CommandContext, print } from '../context.ts'
 import { compileFormat, type PrintableRecord, type RecordWriter, writeEscapedJson, writeJson } from '../format.ts'
 import { Progress } from '../output.ts'
 import { type BoundedBatch, batchesUntil } from '../reading/group-until.ts'
-import { readerOf } from '../reading/last-records.ts'
 import { type ReadRange, rangesOf } from '../reading/ranges.ts'
 import type { RecordDecoder } from '../schemas/record-decoding.ts'
 import type { RegistryOptions } from '../schemas/registry-access.ts'

@@ -16,12 +16,12 @@ import {
   type PartitionProducers,
 } from '@ottla/client/admin'
 import { partitionKey } from '@ottla/client/consumer'
+import { retryChange } from '@ottla/insight/changes'
 import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { TRANSACTIONS_TOPIC } from '../coordinators.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
 import { json, table } from '../output.ts'
-import { retryChange } from '../retry-change.ts'
 import { parseTopicPartitions } from '../topic-partitions.ts'
 
 const MS_IN_MINUTE = 60_000

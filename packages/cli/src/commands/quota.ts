@@ -1,11 +1,11 @@
 /** Implements `ottla quota list` and `set`. */
 import { alterQuotas, type ClientQuotas, listQuotas, type QuotaChange } from '@ottla/client/admin'
 import { checkQuotaChange } from '@ottla/insight/access'
+import { retryChange } from '@ottla/insight/changes'
 import { parseRate, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { bytesText, json, table } from '../output.ts'
-import { retryChange } from '../retry-change.ts'
 
 export interface EntityOptions extends BrokerOptions {
   readonly user?: string

@@ -1,6 +1,7 @@
 /** Implements `ottla schema`. It uses only the registry's REST API, so it works with any registry and needs no Kafka connection. */
 import { printable } from '@ottla/base'
 import {
+  deleteVersions,
   effectiveSetting,
   ifFound,
   registerSchema,
@@ -15,7 +16,7 @@ import { countOf, json, table } from '../output.ts'
 import type { CheckResult } from '../schemas/compatibility-check.ts'
 import { type RegistryAccess, type RegistryOptions, registryOf } from '../schemas/registry-access.ts'
 import type { FileOptions, SchemaFile } from '../schemas/schema-files.ts'
-import { idPath, throwWithExitCode, versionPath } from '../schemas/subjects.ts'
+import { checkedVersion, idPath, throwWithExitCode, versionPath } from '../schemas/subjects.ts'
 
 interface Options extends RegistryOptions {
   readonly json?: boolean
@@ -130,8 +131,8 @@ export async function remove(
 ): Promise<void> {
   const { permanent = false } = options
   await withRegistry(context, options, async (registry) => {
-    const path = version === undefined ? subjectPath(subject) : versionPath({ subject, version })
-    const versions = [await registry.deleteOnce(`${path}?permanent=${permanent}`)].flat()
+    const deletion = { subject, version: version === undefined ? null : checkedVersion(version), permanent }
+    const versions = await deleteVersions(await registry.withoutRetries(), deletion)
     if (options.json === true) return json({ subject, versions, permanent })
     const what = `${countOf(versions.length, 'version')} of ${subject}: ${versions.join(', ')}`
     return `${permanent ? 'Permanently deleted' : 'Soft-deleted'} ${printable(what)}\n`
@@ -167,7 +168,7 @@ export async function mode(
     const path = settingPath('mode', subject)
     if (set !== undefined)
       await registry.requestObject({ path: `${path}?force=${force}`, method: 'PUT', body: { mode: set } })
-    if (options.reset === true) await ifFound(registry.deleteOnce(path))
+    if (options.reset === true) await ifFound(registry.requestJson({ path, method: 'DELETE' }))
     const current = await effectiveSetting(registry, 'mode', subject)
     return options.json === true ? json(current) : `${printable(`${current['mode']}`)}\n`
   })

@@ -10,10 +10,22 @@ export async function reset(
   options: BrokerOptions & { readonly state?: string; readonly dryRun?: boolean },
 ): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
-  const plan = await planReset(client, { applicationId, state: options.state, signal: context.signal })
+  const deleted = new Set<string>()
+  const onDeleted = (kind: string, name: string): void => void deleted.add(`${kind} ${name}`)
+  const plan = await planReset(client, { applicationId, state: options.state, signal: context.signal, onDeleted })
   const items = [...(plan.group === null ? [] : [`group ${plan.group}`]), ...plan.topics.map((name) => `topic ${name}`)]
-  const lines = (verb: string): string => items.map((item) => `${verb} ${printable(item)}\n`).join('')
-  if (options.dryRun === true) return await print(context, lines('Would delete') + NOTHING_DELETED)
-  await plan.execute()
-  await print(context, lines('Deleted'))
+  if (options.dryRun === true) return await print(context, lines('Would delete', items) + NOTHING_DELETED)
+  try {
+    await plan.execute()
+  } finally {
+    const { done = [], left = [] } = Object.groupBy(items, (item) => (deleted.has(item) ? 'done' : 'left'))
+    if (done.length > 0) {
+      await print(context, lines('Deleted', done))
+      context.streams.writeError(lines('Not deleted:', left))
+    }
+  }
+}
+
+function lines(verb: string, items: readonly string[]): string {
+  return items.map((item) => `${verb} ${printable(item)}\n`).join('')
 }

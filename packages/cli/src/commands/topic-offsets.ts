@@ -4,11 +4,11 @@ import { forEachAtOnce } from '@ottla/base'
 import { formatIsoTime } from '@ottla/base/time'
 import type { OffsetSpec } from '@ottla/client/admin'
 import { partitionKey } from '@ottla/client/consumer'
+import { offsetsWherePossible } from '@ottla/insight/offsets'
 import { parsePosition, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { json, table } from '../output.ts'
-import { offsetsWherePossible } from '../reading/partition-offsets.ts'
 import { resolvePartitions } from '../topic-partitions.ts'
 
 export async function offsets(
@@ -26,7 +26,7 @@ export async function offsets(
   )
   const topicPartitions = topics.results.flat()
   const queries = topicPartitions.map((topicPartition) => ({ ...topicPartition, at }))
-  const { offsets, errors } = await offsetsWherePossible(client, queries, { signal })
+  const { offsets, failed } = await offsetsWherePossible(client, queries, { signal })
   const found = new Map(offsets.map((result) => [partitionKey(result), result]))
   const rows = topicPartitions
     .flatMap((topicPartition) => found.get(partitionKey(topicPartition)) ?? [])
@@ -37,7 +37,7 @@ export async function offsets(
   const cells = rows.map(({ topic, partition, offset, time }) => [topic, partition, offset, time])
   const text = options.json === true ? json(rows) : table(['TOPIC', 'PARTITION', 'OFFSET', 'TIME'], cells)
   if (topicPartitions.length > 0) await print(context, text)
-  throwFirst([...topics.errors, ...errors])
+  throwFirst([...topics.errors, ...failed.map(({ error }) => error)])
 }
 
 function specOf(text: string, nowMs: number): OffsetSpec {

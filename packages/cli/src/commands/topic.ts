@@ -14,14 +14,14 @@ import {
   type Outcome,
   type TopicDescription,
 } from '@ottla/client/admin'
+import { errorsOf, retryChange } from '@ottla/insight/changes'
 import { replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
+import { offsetsWherePossible } from '@ottla/insight/offsets'
 import { parsePair, UsageError } from '../arguments.ts'
 import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { bytesText, countOf, fields, json, NOTHING_DELETED, table } from '../output.ts'
-import { offsetsWherePossible } from '../reading/partition-offsets.ts'
-import { retryChange } from '../retry-change.ts'
 import { settingWarnings } from '../setting-warnings.ts'
 import type { ReassignOptions as ReplicaOptions } from './reassign.ts'
 
@@ -257,19 +257,28 @@ export async function remove(
   }
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
-  const existed = await existing(client, names, signal)
+  // A topic that the user may not describe is not known to be missing.
+  const notMissing = async () => {
+    const topics = await describeTopics(client, names, { signal })
+    return new Map(
+      topics.filter(({ error }) => error?.error !== 'UNKNOWN_TOPIC_OR_PARTITION').map((one) => [one.name, one]),
+    )
+  }
+  const existed = await notMissing()
   const results = await retryChange(
     client,
     async (mayBeDone) => {
-      const now = mayBeDone ? await existing(client, names, signal) : existed
+      const now = mayBeDone ? await notMissing() : existed
       // If the topic was recreated under the same name in the meantime, the new topic must not be deleted.
       const isLeft = (name: string): boolean => now.get(name)?.topicId === existed.get(name)?.topicId
       const left = names.filter(isLeft)
-      const gone = names.filter((name) => !isLeft(name)).map((name): Outcome => ({ name, error: null }))
+      const others = names
+        .filter((name) => !isLeft(name))
+        .map((name): Outcome => ({ name, error: now.get(name)?.error ?? null }))
       const deleted = left.length === 0 ? [] : await deleteTopics(client, left, { signal })
       const isDone = ({ name, error }: Outcome): boolean =>
-        mayBeDone && error?.error === 'UNKNOWN_TOPIC_OR_PARTITION' && existed.has(name)
-      return [...gone, ...deleted.map((outcome) => (isDone(outcome) ? { ...outcome, error: null } : outcome))]
+        mayBeDone && error?.error === 'UNKNOWN_TOPIC_OR_PARTITION' && existed.get(name)?.error === null
+      return [...others, ...deleted.map((outcome) => (isDone(outcome) ? { ...outcome, error: null } : outcome))]
     },
     { signal },
   )
@@ -338,14 +347,14 @@ async function boundsOf(
   await client.metadata.findAll([topic], { signal })
   const lookUp = async (at: Bound) => {
     const queries = partitions.map(({ partition }) => ({ topic, partition, at }))
-    const { offsets, errors } = await offsetsWherePossible(client, queries, { signal })
-    return { at, offsets: new Map(offsets.map(({ partition, offset }) => [partition, offset])), errors }
+    const { offsets, failed } = await offsetsWherePossible(client, queries, { signal })
+    return { at, offsets: new Map(offsets.map(({ partition, offset }) => [partition, offset])), failed }
   }
   const bounds: Bound[] = ['beginning', 'end', ...(isTiered ? (['local-beginning', 'last-copied'] as const) : [])]
   const lookups = await Promise.all(bounds.map(lookUp))
   return {
     found: new Map(lookups.map(({ at, offsets }) => [at, offsets])),
-    errors: lookups.flatMap(({ errors }) => errors),
+    errors: lookups.flatMap(errorsOf),
   }
 }
 

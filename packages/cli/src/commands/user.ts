@@ -1,5 +1,5 @@
 /** Implements `ottla user list`, `set` and `remove`, which manage SCRAM credentials. */
-import { deleteUserCredential, listUserCredentials, setUserCredential } from '@ottla/client/admin'
+import { listUserCredentials } from '@ottla/client/admin'
 import {
   enabledMechanisms,
   type Mechanism,
@@ -7,12 +7,13 @@ import {
   preferredMechanism,
   unusableName,
 } from '@ottla/insight/access'
+import { credentialsOf, errorsOf, removeCredentials, setPassword } from '@ottla/insight/changes'
 import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
+import { throwFirst } from '../exit-codes.ts'
 import { inputLines } from '../input-text.ts'
 import { untilAborted } from '../interruption.ts'
 import { json, table } from '../output.ts'
-import { retryChange } from '../retry-change.ts'
 
 export interface MechanismOptions extends BrokerOptions {
   readonly mechanism?: Mechanism
@@ -35,8 +36,7 @@ export async function set(context: CommandContext, user: string, options: Mechan
   const enabled = await enabledMechanisms(client, { signal })
   const own = context.clientSettings?.sasl?.mechanism.toUpperCase()
   const mechanism = options.mechanism ?? preferredMechanism(enabled ?? [own])
-  const credential = { user, password, mechanism }
-  await retryChange(client, async () => await setUserCredential(client, credential, { signal }), { signal })
+  await setPassword(client, { user, password, mechanism }, { signal })
   await print(context, `User ${user} can authenticate with ${mechanism}\n`)
   const unusable = unusableName(user)
   if (unusable !== null) context.streams.writeError(`${unusable}\n`)
@@ -48,18 +48,9 @@ export async function set(context: CommandContext, user: string, options: Mechan
 export async function remove(context: CommandContext, user: string, options: MechanismOptions): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
-  const stored = async () => (await listUserCredentials(client, { signal })).filter((one) => one.user === user)
-  const mechanism = options.mechanism ?? preferredMechanism((await stored()).map((one) => one.mechanism))
-  await retryChange(
-    client,
-    async (mayBeDone) => {
-      const deletion = deleteUserCredential(client, { user, mechanism }, { signal })
-      await deletion.catch((error: Error & { readonly error?: unknown }) => {
-        if (!mayBeDone || error.error !== 'RESOURCE_NOT_FOUND') throw error
-      })
-    },
-    { signal },
-  )
+  const stored = async () => (await credentialsOf(client, user, { signal })).map((one) => one.mechanism)
+  const mechanism = options.mechanism ?? preferredMechanism(await stored())
+  throwFirst(errorsOf(await removeCredentials(client, [{ user, mechanism }], { signal })))
   await print(context, `User ${user} can no longer authenticate with ${mechanism}\n`)
 }
 

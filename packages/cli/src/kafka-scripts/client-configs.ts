@@ -1,12 +1,7 @@
 /** The part of kafka-configs.sh for users, client ids and addresses: their quotas and SCRAM credentials. */
 import type { Client } from '@ottla/client'
-import {
-  alterQuotas,
-  deleteUserCredential,
-  listQuotas,
-  listUserCredentials,
-  setUserCredential,
-} from '@ottla/client/admin'
+import { alterQuotas, listQuotas, listUserCredentials } from '@ottla/client/admin'
+import { errorsOf, removeCredentials, setPassword } from '@ottla/insight/changes'
 import { ADDRESS_QUOTA_NAMES, CLIENT_QUOTA_NAMES, QUOTA_ENTITY_TYPES, type QuotaEntity } from '@ottla/protocol'
 import { isScram, SCRAM_ITERATIONS_MIN } from '@ottla/protocol/sasl'
 import { UsageError } from '../arguments.ts'
@@ -79,10 +74,11 @@ async function alterCredentials(
 ): Promise<void> {
   const steps = Array.from(changes, ([mechanism, text]) => {
     if (!isScram(mechanism)) throw new UsageError('Cannot alter both quotas and SCRAM credentials in one command')
-    if (text === null) return () => deleteUserCredential(client, { user, mechanism }, { signal })
+    if (text === null)
+      return async () => throwFirst(errorsOf(await removeCredentials(client, [{ user, mechanism }], { signal })))
     const [, iterations = SCRAM_ITERATIONS_MIN, password] = /^(?:iterations=(\d+),)?password=(.+)$/s.exec(text) ?? []
     if (password === undefined) throw new UsageError(`Invalid ${mechanism}: expected [iterations=N,password=PASSWORD]`)
-    return () => setUserCredential(client, { user, mechanism, password, iterations: Number(iterations) }, { signal })
+    return () => setPassword(client, { user, mechanism, password, iterations: Number(iterations) }, { signal })
   })
   for (const step of steps) await step()
 }

@@ -1,9 +1,8 @@
-/** `kafka-consumer-groups.sh --reset-offsets`, on the planner of `ottla group reset-offsets`. */
+/** `kafka-consumer-groups.sh --reset-offsets`. */
 import type { Client } from '@ottla/client'
-import { alterGroupOffsets } from '@ottla/client/admin'
 import { partitionKey } from '@ottla/client/consumer'
+import { errorsOf, executeOffsetReset, planOffsetReset, type ResetTarget } from '@ottla/insight/changes'
 import { parsePosition, UsageError } from '../arguments.ts'
-import { planOf, type Target } from '../commands/reset-offsets.ts'
 import { type CommandContext, print } from '../context.ts'
 import { committedOffsets, describeGroup } from '../coordinators.ts'
 import { throwFirst } from '../exit-codes.ts'
@@ -37,7 +36,7 @@ const TARGETS = [
   'by-duration',
   'shift-by',
 ] as const
-const END: Target = { kind: 'look-up', at: 'end' }
+const END: ResetTarget = { kind: 'end' }
 const DURATION = /^P(?=.)(?:(\d+)D)?(?:T(?=.)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$/i
 const DURATION_UNITS_MS = [86_400_000, 3_600_000, 60_000, 1000]
 
@@ -63,15 +62,13 @@ export async function resetGroups(
       continue
     }
     const committed = await committedOffsets(client, group, signal)
-    const current = new Map(committed.map((one) => [partitionKey(one), one.offset]))
+    const current = new Set(committed.map(partitionKey))
     const resets = (options.has('topic') ? selected : committed).map((one) => {
       return { ...one, target: options.has('to-current') && !current.has(partitionKey(one)) ? END : target }
     })
-    const { plan } = await planOf(client, resets, { current, signal })
-    const offsets = plan.map(({ topic, partition, new: offset }) => ({ topic, partition, offset }))
-    if (mode === 'execute')
-      throwFirst((await alterGroupOffsets(client, group, { offsets, signal })).map((one) => one.error))
-    rows.push(...offsets.map(({ topic, partition, offset }) => [group, topic, partition, offset]))
+    const plan = await planOffsetReset(client, resets, { committed, signal })
+    if (mode === 'execute') throwFirst(errorsOf(await executeOffsetReset(client, group, { plan, signal })))
+    rows.push(...plan.map((row) => [group, row.topic, row.partition, row.new]))
   }
   const text = options.has('export')
     ? `${linesText(
@@ -90,17 +87,17 @@ function csvField(cell: string | number): string {
   return /[",\r\n]/.test(`${cell}`) ? `"${`${cell}`.replaceAll('"', '""')}"` : `${cell}`
 }
 
-function targetOf(options: Options, nowMs: number): Target {
+function targetOf(options: Options, nowMs: number): ResetTarget {
   const name = options.oneOf(TARGETS)
   const bounds = { min: Number.MIN_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER }
-  if (name === 'to-earliest') return { kind: 'look-up', at: 'beginning' }
+  if (name === 'to-earliest') return { kind: 'beginning' }
   if (name === 'to-latest') return END
   if (name === 'to-current') return { kind: 'shift', count: 0 }
-  if (name === 'to-offset') return { kind: 'offset', count: options.integer(name, bounds)! }
+  if (name === 'to-offset') return { kind: 'offset', offset: options.integer(name, bounds)! }
   if (name === 'shift-by') return { kind: 'shift', count: options.integer(name, bounds)! }
   const text = options.required(name)
   const timeMs = name === 'by-duration' ? nowMs - durationMsOf(text) : timeMsOf(text, nowMs)
-  return { kind: 'look-up', at: { timestampMs: Math.max(0, timeMs) } }
+  return { kind: 'time', timeMs: Math.max(0, timeMs) }
 }
 
 function durationMsOf(text: string): number {

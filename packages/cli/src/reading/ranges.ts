@@ -2,10 +2,10 @@
 
 import type { Client } from '@ottla/client'
 import { type Isolation, listOffsets } from '@ottla/client/admin'
+import { type ReadBatches, startsOfLast } from '@ottla/insight/offsets'
 import { type Position, UsageError } from '../arguments.ts'
 import { CommandError } from '../exit-codes.ts'
 import { resolvePartitions, type TopicPartitions } from '../topic-partitions.ts'
-import { type ReadBatches, startsOfLast } from './last-records.ts'
 
 export interface Selection {
   readonly selected: readonly TopicPartitions[]

@@ -3,7 +3,7 @@
 import type { Client } from '@ottla/client'
 import { listOffsets } from '@ottla/client/admin'
 import type { Assignment } from '@ottla/client/consumer'
-import { type ReadBatches, readerOf, startsOfLast } from './last-records.ts'
+import { type ReadBatches, readerOf, startsOfLast } from '@ottla/insight/offsets'
 
 interface CommittedOffset {
   readonly topic: string

@@ -19,11 +19,8 @@ export interface RegistryAccess extends Pick<RegistryConnection, 'requestObject'
   /** Whether the default registry is used, because the user has not specified one. */
   readonly isAssumed: boolean
   readonly advice: string
-  /**
-   * Sends DELETE to the first address that responds. The request is never retried, because deleting `latest` twice would remove two
-   * versions.
-   */
-  deleteOnce(path: string): Promise<unknown>
+  /** Waits until an address responds, and returns a connection that does not retry. */
+  withoutRetries(): Promise<Pick<RegistryConnection, 'requestJson'>>
 }
 
 const PREFIX = 'schema.registry.'
@@ -47,9 +44,9 @@ export async function registryOf(context: CommandContext, options: RegistryOptio
     isAssumed,
     advice: REGISTRY_ADVICE,
     requestObject: (request) => retryRequest(requester, () => connection.requestObject(request), retries),
-    async deleteOnce(path) {
+    async withoutRetries() {
       await retryRequest(requester, () => connection.requestJson({ path: '/config' }), retries)
-      return await connection.requestJson({ path, method: 'DELETE' })
+      return connection
     },
     requestJson: (request) => retryRequest(requester, () => connection.requestJson(request), retries),
   }

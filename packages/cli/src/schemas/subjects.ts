@@ -18,9 +18,13 @@ export function parseSubjectVersion(text: string): SubjectVersion {
 }
 
 export function versionPath({ subject, version }: SubjectVersion): string {
+  return `${subjectPath(subject)}/versions/${checkedVersion(version)}`
+}
+
+export function checkedVersion(version: string): string {
   if (!/^([1-9]\d{0,9}|latest)$/.test(version))
     throw new UsageError(`"${version}" is not a version: expected a positive integer, or latest`)
-  return `${subjectPath(subject)}/versions/${version}`
+  return version
 }
 
 /** Returns the URL path for a schema id, relative to `/schemas`, as `fetchSchema` expects it. */

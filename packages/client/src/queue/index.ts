@@ -7,7 +7,7 @@ export { type AddedJob, type AddOptions, Queue, type QueueOptions, type ResultOp
 export { QueueHost } from './queue-host.ts'
 export { groupSettings, joinQueue, type Priority } from './queue-setup.ts'
 export type { RateLimit } from './rate-limit.ts'
-export { type RetriedJobs, type RetryDeadOptions, retryDeadJobs } from './retry-dead-jobs.ts'
+export { moveDeadJobs, type RetriedJobs, type RetryDeadOptions } from './retry-dead-jobs.ts'
 export type { Schedule, ScheduleOptions } from './schedule.ts'
 export { type ClockFollower, TEST_CLOCK_CHANNEL } from './test-clock-channel.ts'
 export type { WorkOptions } from './work-options.ts'

@@ -44,6 +44,17 @@ export async function retryDeadJobs(
   queue: string,
   options: RetryDeadOptions = {},
 ): Promise<RetriedJobs> {
+  const { error, ...moved } = await moveDeadJobs(client, queue, options)
+  if (error !== null) throw error
+  return moved
+}
+
+/** Like `retryDeadJobs`, but once a job has been retried, a failure is returned together with the counts. */
+export async function moveDeadJobs(
+  client: Client,
+  queue: string,
+  options: RetryDeadOptions,
+): Promise<RetriedJobs & { readonly error: Error | null }> {
   checkOptions('Queue.retryDead', options)
   const { countMax = Number.MAX_SAFE_INTEGER } = options
   if (!Number.isSafeInteger(countMax) || countMax < 1)
@@ -57,11 +68,16 @@ export async function retryDeadJobs(
   const topics = topicsOf(queue, await listShareOffsets(new Coordinator(client, queue), abort))
   await using mover = new DeadJobMover(client, { queue, topics })
   const ranges = await mover.fenceOthers(() => deadRanges(client, { queue, deadTopic }, abort))
-  for (const range of ranges) {
-    const left = countMax - mover.retried - mover.kept
-    await mover.move({ ...range, until: Math.min(range.until, range.from + left) }, abort)
+  try {
+    for (const range of ranges) {
+      const left = countMax - mover.retried - mover.kept
+      await mover.move({ ...range, until: Math.min(range.until, range.from + left) }, abort)
+    }
+    return { retried: mover.retried, kept: mover.kept, error: null }
+  } catch (error) {
+    if (mover.retried === 0 || options.signal?.aborted === true) throw error
+    return { retried: mover.retried, kept: mover.kept, error: error as Error }
   }
-  return { retried: mover.retried, kept: mover.kept }
 }
 
 class DeadJobMover {

@@ -18,6 +18,7 @@ export {
   type SchemaSource,
 } from './schema-registry.ts'
 export {
+  deleteVersions,
   effectiveSetting,
   findVersion,
   ifFound,

@@ -84,3 +84,19 @@ test('a registration looks up the version only if the registry has not returned 
     `/subjects/a%2Fb?normalize=true ${BODY}`,
   ])
 })
+
+test('a deletion names exactly its subject and version, is permanent only on request, and is sent once', async () => {
+  const failure = (code: SchemaRegistryError['code']) => new SchemaRegistryError(code, code)
+  for (const [version, permanent, reply, path, result] of [
+    [null, false, [1, 2], '?permanent=false', [1, 2]],
+    [2, true, 2, '/versions/2?permanent=true', [2]],
+    [0, false, failure('invalid'), '/versions/0?permanent=false', 'invalid'],
+    ['latest', false, failure('away'), '/versions/latest?permanent=false', 'away'],
+    [null, true, failure('refused'), '?permanent=true', 'refused'],
+    [1, false, UNKNOWN, '/versions/1?permanent=false', 'unknown'],
+  ] as const) {
+    const remove = (registry: Registry) =>
+      subjects.deleteVersions(registry, { subject: 'a/b', version, permanent }).catch(({ code }) => code)
+    assert.deepEqual(await exchange(remove, reply), [result, `DELETE /subjects/a%2Fb${path}`])
+  }
+})

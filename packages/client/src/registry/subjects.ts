@@ -57,6 +57,18 @@ export async function resetCompatibility(registry: Registry, subject: string | n
   else await ifFound(registry.requestJson({ path, method: 'DELETE' }))
 }
 
+/**
+ * Deletes one version of a subject, or all if `version` is null, and resolves with the deleted versions. The registry must not retry the
+ * request, because deleting `latest` twice would remove two versions.
+ */
+export async function deleteVersions(
+  registry: Pick<Registry, 'requestJson'>,
+  { subject, version, permanent }: { subject: string; version: number | string | null; permanent: boolean },
+): Promise<number[]> {
+  const path = `${subjectPath(subject)}${version === null ? '' : `/versions/${version}`}?permanent=${permanent}`
+  return [await registry.requestJson({ path, method: 'DELETE' })].flat() as number[]
+}
+
 /** Returns the versions that are not deleted, in ascending order. A subject that does not exist has none. */
 export async function liveVersions(registry: Registry, subject: string): Promise<number[]> {
   return ((await ifFound(registry.requestJson({ path: `${subjectPath(subject)}/versions` }))) ?? []) as number[]

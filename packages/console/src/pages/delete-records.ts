@@ -12,12 +12,15 @@ import { Failure, Field, inputOf } from './parts.ts'
 
 interface DeleteRecordsDialogProps {
   readonly topic: string
+  readonly id: string | undefined
   readonly onClose: () => void
   readonly onDone: () => void
 }
 
-export function DeleteRecordsDialog({ topic, onClose, onDone }: DeleteRecordsDialogProps): JSX.Element {
+export function DeleteRecordsDialog({ topic, id, onClose, onDone }: DeleteRecordsDialogProps): JSX.Element {
   const { t, format } = useConsole()
+  // The page keeps polling, and would pass the id of a recreated topic.
+  const [topicId] = useState(id)
   const [time, setTime] = useState(() =>
     format
       .time(nowMs() - DAY_MS)
@@ -28,13 +31,15 @@ export function DeleteRecordsDialog({ topic, onClose, onDone }: DeleteRecordsDia
   const path = beforeMs === null ? null : `${apiPath('topics', topic, 'deletions')}?before=${beforeMs}`
   const { data: plan, failure } = useData<DeletionPlan>(path)
   const count = (plan ?? []).reduce((sum, { start, before }) => sum + before - start, 0)
-  const warning = plan?.every(({ before, end }) => before === end) === true ? [t.deletesAll] : []
+  const deletesAll = plan?.every(({ before, end }) => before === end) === true
+  const warning = deletesAll ? [t.deletesAll] : []
   const run = async (): Promise<string> => {
-    await fetchJson(apiPath('topics', topic, 'deletions'), { method: 'POST', body: { plan } })
+    await fetchJson(apiPath('topics', topic, 'deletions'), { method: 'POST', body: { plan, topicId } })
     onDone()
     return t.recordsDeleted(format.count(count))
   }
-  const before = beforeMs === null ? '…' : isoTime(beforeMs)
+  // The command has no confirmation, so it rejects a time in the future.
+  const before = beforeMs === null ? '…' : deletesAll && beforeMs > nowMs() ? 'end' : isoTime(beforeMs)
   return h(
     ChangeDialog,
     {

@@ -106,7 +106,8 @@ export function failureText(
   if (needsSignIn) return t.sessionExpired
   if (status === 0 && message === '') return t.noResponse
   if (code === null) return message
-  const text = t.errors[code] ?? message
+  // Further lines say which parts of a change were done.
+  const text = message.replace(/.*/, (reason) => t.errors[code] ?? reason)
   return text.includes(code) ? text : `${text} (${code})`
 }
 

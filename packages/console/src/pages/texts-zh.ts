@@ -45,7 +45,7 @@ export const chinese: Texts = {
     TOPIC_ALREADY_EXISTS: '已有同名的主题。',
     GROUP_ID_NOT_FOUND: '没有这个消费组。',
     NON_EMPTY_GROUP: '消费组还有成员。请先停止它们。',
-    PLAN_IS_OLD: '生成此计划后，消费组又提交了位移。请查看新的计划。',
+    PLAN_IS_OLD: '生成此计划后，消费组又提交了位移，或主题已被重建。请查看新的计划。',
     REQUEST_TIMED_OUT: 'Broker 没有及时响应。请重试。',
   },
   readOnly: '只读',

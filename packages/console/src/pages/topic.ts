@@ -56,7 +56,9 @@ export function TopicPage({ name }: { name: string }): JSX.Element {
     isMissing ? null : h(Tabs, { label: name, items: tabs, current: tab }),
     isMissing ? null : h(Tab, { tab, name, topic, sent, reload }),
     open === 'send' ? h(SendRecordDialog, { topic: name, onClose: close, onSent: () => setSent(sent + 1) }) : null,
-    open === 'old' ? h(DeleteRecordsDialog, { topic: name, onClose: close, onDone: () => setSent(sent + 1) }) : null,
+    open === 'old'
+      ? h(DeleteRecordsDialog, { topic: name, id: topic?.id, onClose: close, onDone: () => setSent(sent + 1) })
+      : null,
     open === 'delete' ? h(DeleteTopicDialog, { name, onClose: close }) : null,
   )
 }

@@ -1,46 +1,39 @@
-/** Plans the deletion of a topic's old records, applies the plan, and finds the timestamp of the oldest record. */
+/** The requests that preview and delete a topic's old records, and that find the timestamp of the oldest record. */
 
 import type { Client } from '@ottla/client'
-import { deleteRecords, describeTopics, listOffsets } from '@ottla/client/admin'
+import { describeTopics, listOffsets } from '@ottla/client/admin'
+import { errorsOf, executeRecordDeletion, planRecordDeletion } from '@ottla/insight/changes'
 import type { Access } from '@ottla/insight/cluster'
 import { HttpError, orThrow } from '@ottla/service'
 import type { DeletionPlan } from '../api.ts'
-import { objectOf, wholeIn } from './api/route.ts'
+import { objectOf, textIn, wholeIn } from './api/route.ts'
+import { failureOf, requireComplete } from './change-results.ts'
 
-/**
- * Computes the plan without deleting anything. Each partition's new start offset is the offset of its first record at or after the
- * timestamp.
- */
-export async function planDeletion(client: Client, topic: string, beforeMs: number): Promise<DeletionPlan> {
-  const partitions = await partitionsOf(client, topic)
-  const offsetsAt = async (at: 'beginning' | 'end' | { readonly timestampMs: number }) =>
-    await listOffsets(
-      client,
-      partitions.map((partition) => ({ topic, partition, at })),
-    )
-  const [starts, ends, firsts] = [
-    await offsetsAt('beginning'),
-    await offsetsAt('end'),
-    await offsetsAt({ timestampMs: beforeMs }),
-  ]
-  return partitions.map((partition, i) => {
-    const [start, end, first] = [starts[i]!.offset, ends[i]!.offset, firsts[i]!.offset]
-    return { partition, start, end, before: first < 0 ? end : Math.max(start, first) }
-  })
+/** Rejects unless the plan covers every partition, because its execution would otherwise report a part of the topic as the whole. */
+export async function previewDeletion(client: Client, topic: string, timeMs: number): Promise<DeletionPlan> {
+  const plan = await planRecordDeletion(client, topic, { before: { kind: 'time', timeMs } })
+  if (plan.failed.length === 0) return plan.deletions
+  throw failureOf(
+    errorsOf(plan),
+    'To delete records only from the available partitions, use ottla topic delete-records',
+  )
 }
 
 /** Deletes the records that the plan covers, but none that were produced after the preview. */
 export async function carryOutDeletion(client: Client, topic: string, body: unknown): Promise<void> {
-  const { plan } = objectOf(body)
+  const given = objectOf(body)
+  const { plan } = given
+  const topicId = given['topicId'] === undefined ? undefined : textIn(given, 'topicId')
   if (!Array.isArray(plan)) throw new HttpError(400, '"plan" must be an array')
   const deletions = plan.map((value: unknown) => {
     const row = objectOf(value)
-    const [partition, beforeOffset] = [wholeIn(row, 'partition'), wholeIn(row, 'before')]
-    if (partition === undefined || beforeOffset === undefined || beforeOffset < 0)
+    const [partition, before] = [wholeIn(row, 'partition'), wholeIn(row, 'before')]
+    if (partition === undefined || before === undefined || before < 0)
       throw new HttpError(400, 'Each row of a plan must contain "partition" and "before"')
-    return { topic, partition, beforeOffset }
+    return { partition, before }
   })
-  for (const outcome of await deleteRecords(client, deletions)) orThrow(outcome)
+  const deletion = executeRecordDeletion(client, { topic, topicId, deletions })
+  await requireComplete(deletion, ({ partition }) => `${topic}-${partition}`)
 }
 
 /** Returns the timestamp of the oldest record, or null if the topic is empty or the caller is not authorized to read it. */

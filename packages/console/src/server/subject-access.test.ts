@@ -1,5 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { createTopics } from '@ottla/client/admin'
+import { SchemaRegistryError } from '@ottla/client/errors'
+import { onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
+import { ExplainAccess } from '@ottla/protocol/apis/10030-explain-access.ts'
+import type { ApiContext } from './api/route.ts'
+import { SCHEMA_ROUTES } from './api/schema-routes.ts'
 import { needOf } from './subject-access.ts'
 
 for (const [subject, resource] of [
@@ -17,3 +23,84 @@ for (const [subject, resource] of [
     assert.equal(`${resourceType} ${resourceName}`, resource)
   })
 }
+
+const REFERENCES = [{ name: 'r', subject: 'hidden-value', version: 1 }]
+
+/** Calls a route as a user of an external registry. Returns its audit events, its requests to the registry, and the status of its error. */
+async function call(
+  { client }: TwoBrokers,
+  line: string,
+  { body = {}, failure = null as Error | null, isShared = true } = {},
+): Promise<string> {
+  const [method, url] = line.split(' ') as [string, string]
+  const [path, query] = url.split('?') as [string, string?]
+  const [, , name, , version] = path.split('/')
+  const template = path.replace(`/${name}`, '/{name}').replace(`/${version}`, '/{version}')
+  const steps: string[] = []
+  const request = async (sent: { method?: string; path: string }) => {
+    steps.push(`${sent.method ?? ''} ${sent.path}`.trim())
+    if (failure !== null) throw failure
+    return sent.path === '/subjects' ? ['a-value', 'hidden-value', 'a'] : { id: 1, version: 1 }
+  }
+  const registry = { requestJson: request, requestObject: request }
+  const beginChanges = async () => {
+    steps.push('attempt')
+    return ({ status }: { status: string }) => steps.push(status)
+  }
+  const context = { client, user: 'User:ANONYMOUS', isShared, registry, connection: registry, beginChanges }
+  const route = SCHEMA_ROUTES.find((one) => one.method === method && one.path === template)!
+  const part = (key: string) => (key === 'name' ? name! : version!)
+  try {
+    const result = await route.handle(
+      { part, query: new URLSearchParams(query), body },
+      context as unknown as ApiContext,
+    )
+    if (Array.isArray(result)) steps.push(...result.map((entry) => entry.name))
+  } catch (error) {
+    steps.push(`${(error as { status?: number }).status ?? error}`)
+  }
+  return steps.join(', ')
+}
+
+test(
+  'an external registry is used only with a permission that the brokers confirm, and each change is audited',
+  onTwoBrokers(async (it) => {
+    await createTopics(
+      it.client,
+      ['a', 'hidden', 'delete', 'write', 'alterConfigs'].map((name) => ({ name })),
+    )
+    for (const operation of ['delete', 'write', 'alterConfigs']) await it.deny(`${operation} topic ${operation}`)
+    for (const what of ['all topic hidden', 'alterConfigs cluster', 'delete cluster']) await it.deny(what)
+    const body = { compatibility: 'NONE', type: 'AVRO', schema: '"int"' }
+    const failure = (code: SchemaRegistryError['code']) => ({ failure: new SchemaRegistryError(code, code) })
+    const deletion = 'DELETE /subjects/a-value?permanent=false'
+    for (const [line, steps, options] of [
+      ['GET /subjects', '/subjects, a-value'],
+      ['GET /subjects/hidden-value/versions/1', '403'],
+      ['GET /subjects/a/versions/1', '403'],
+      ['DELETE /subjects/a-value', `attempt, ${deletion}, success`],
+      [
+        'DELETE /subjects/a-key/versions/2?permanent=true',
+        'attempt, DELETE /subjects/a-key/versions/2?permanent=true, success',
+      ],
+      [deletion, `attempt, ${deletion}, failure, 403`, failure('refused')],
+      [deletion, `attempt, ${deletion}, unknown, 503`, failure('away')],
+      ['DELETE /subjects/delete-value', '403'],
+      ['PATCH /subjects/a-value', 'attempt, PUT /config/a-value, success'],
+      ['PATCH /subjects/alterConfigs-value', '403'],
+      ['PATCH /registry', '403'],
+      ['PATCH /registry', '400', { body: { compatibility: null } }],
+      ['POST /subjects/a-value/versions', 'attempt, /subjects/a-value/versions, success'],
+      ['POST /subjects/write-value/versions', '403'],
+      ['POST /subjects/a-value/check', '403', { body: { ...body, references: REFERENCES } }],
+    ] as const)
+      assert.equal(await call(it, line, { body, ...options }), steps, line)
+    it.faults.reject(ExplainAccess)
+    assert.equal(await call(it, deletion), '403')
+    assert.equal(
+      await call(it, deletion, { isShared: false }),
+      deletion,
+      'The built-in registry authorizes and audits by itself',
+    )
+  }),
+)

@@ -161,3 +161,9 @@ function checkName({ resourceType, resourceName: name, patternType }: Omit<Acl, 
     `${explanation}, which is invalid for a topic: only ASCII letters, digits, ".", "_" and "-" are allowed`,
   )
 }
+
+/** Describes what an ACL allows or denies, for example `allow read on topic app-…`. */
+export function ruleText(acl: Acl): string {
+  const resource = `${labelOf(acl.resourceType)} ${acl.resourceName}${acl.patternType === 'prefixed' ? '…' : ''}`
+  return `${acl.permission} ${acl.operation} on ${resource}${acl.host === '*' ? '' : ` from ${acl.host}`}`
+}

@@ -13,6 +13,7 @@ export {
   principalOf,
   type ResourceNames,
   resourcesOf,
+  ruleText,
 } from './acls.ts'
 export type { AuditFilter } from './audit-events.ts'
 export { searchAuditTrail } from './audit-trail.ts'

@@ -17,6 +17,8 @@ export interface ResetOptions {
   /** Discards only this state, and keeps the offsets. */
   readonly state?: string | undefined
   readonly signal: AbortSignal
+  /** Is called for each part of the plan that no longer exists, even if the reset then fails. */
+  readonly onDeleted?: (kind: 'group' | 'topic', name: string) => void
 }
 
 export interface ResetPlan {
@@ -78,16 +80,25 @@ function topicsOfOperator(
 /**
  * The group is deleted first, because that fails if it still has members. The catalog is deleted last, because it lists the other topics.
  */
-async function resetAll(client: Client, topics: readonly string[], { applicationId, signal }: ResetOptions) {
+async function resetAll(client: Client, topics: readonly string[], options: ResetOptions): Promise<void> {
+  const { applicationId, signal, onDeleted } = options
   check(await deleteGroups(client, [applicationId], { signal }), 'GROUP_ID_NOT_FOUND')
-  if (topics.length > 0) check(await deleteTopics(client, topics, { signal }), 'UNKNOWN_TOPIC_OR_PARTITION')
-  check(await deleteTopics(client, [catalogTopic(applicationId)], { signal }), 'UNKNOWN_TOPIC_OR_PARTITION')
+  onDeleted?.('group', applicationId)
+  if (topics.length > 0) await removeTopics(client, topics, options)
+  await removeTopics(client, [catalogTopic(applicationId)], options)
 }
 
 async function resetState(client: Client, topics: readonly string[], options: ResetOptions): Promise<void> {
   await checkStopped(client, options)
-  check(await deleteTopics(client, topics, { signal: options.signal }), 'UNKNOWN_TOPIC_OR_PARTITION')
+  await removeTopics(client, topics, options)
   await writeCatalog(client, new Map(topics.map((topic) => [topic, null])), options)
+}
+
+async function removeTopics(client: Client, topics: readonly string[], { signal, onDeleted }: ResetOptions) {
+  const outcomes = await deleteTopics(client, topics, { signal })
+  for (const { name, error } of outcomes)
+    if (error === null || error.error === 'UNKNOWN_TOPIC_OR_PARTITION') onDeleted?.('topic', name)
+  check(outcomes, 'UNKNOWN_TOPIC_OR_PARTITION')
 }
 
 async function checkStopped(client: Client, { applicationId, signal }: ResetOptions): Promise<void> {

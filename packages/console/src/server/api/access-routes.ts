@@ -1,14 +1,6 @@
 /** The routes for SCRAM users and client quotas. */
 import type { Client } from '@ottla/client'
-import {
-  alterQuotas,
-  deleteUserCredential,
-  listQuotas,
-  listUserCredentials,
-  type QuotaChange,
-  type QuotaEntity,
-  setUserCredential,
-} from '@ottla/client/admin'
+import { alterQuotas, listQuotas, listUserCredentials, type QuotaChange, type QuotaEntity } from '@ottla/client/admin'
 import {
   checkQuotaChange,
   enabledMechanisms,
@@ -17,9 +9,11 @@ import {
   preferredMechanism,
   unusableName,
 } from '@ottla/insight/access'
+import { credentialsOf, removeCredentials, setPassword } from '@ottla/insight/changes'
 import { ADDRESS_QUOTA_NAMES, CLIENT_QUOTA_NAMES, QUOTA_ENTITY_TYPES } from '@ottla/protocol'
 import { HttpError } from '@ottla/service'
 import type { QuotaEntry, StoredCredential, UserEntry } from '../../api.ts'
+import { requireComplete } from '../change-results.ts'
 import { objectOf, type Route, textIn } from './route.ts'
 
 export const ACCESS_ROUTES: readonly Route[] = [
@@ -41,17 +35,17 @@ export const ACCESS_ROUTES: readonly Route[] = [
     summary: 'Create a SCRAM user, or replace its password for one mechanism',
     takes: 'NewCredential',
     gives: 'StoredCredential',
-    handle: async ({ body }, { client }) => await setPassword(client, objectOf(body)),
+    handle: async ({ body }, { client }) => await storeCredential(client, objectOf(body)),
   },
   {
     method: 'DELETE',
     path: '/users/{name}',
     summary: 'Remove the passwords of a user for all mechanisms. Its ACLs and quotas remain',
     handle: async ({ part }, { client }) => {
-      const credentials = (await listUserCredentials(client)).filter(({ user }) => user === part('name'))
+      const credentials = await credentialsOf(client, part('name'))
       if (credentials.length === 0)
         throw new HttpError(404, `User "${part('name')}" has no SCRAM credentials`, { code: 'RESOURCE_NOT_FOUND' })
-      for (const { user, mechanism } of credentials) await deleteUserCredential(client, { user, mechanism })
+      await requireComplete(removeCredentials(client, credentials), ({ mechanism }) => mechanism)
     },
   },
   {
@@ -76,7 +70,7 @@ export const ACCESS_ROUTES: readonly Route[] = [
   },
 ]
 
-async function setPassword(client: Client, wanted: Readonly<Record<string, unknown>>): Promise<StoredCredential> {
+async function storeCredential(client: Client, wanted: Readonly<Record<string, unknown>>): Promise<StoredCredential> {
   const [user, password] = [textIn(wanted, 'name'), textIn(wanted, 'password')]
   const unusable = unusableName(user)
   if (unusable !== null) throw new HttpError(400, unusable)
@@ -88,7 +82,7 @@ async function setPassword(client: Client, wanted: Readonly<Record<string, unkno
   const enabled = await enabledMechanisms(client)
   const inUse = async () => (await listUserCredentials(client)).map(({ mechanism }) => mechanism)
   const mechanism = given ?? preferredMechanism(enabled ?? (await inUse()))
-  await setUserCredential(client, { user, password, mechanism })
+  await setPassword(client, { user, password, mechanism })
   return { mechanism, accepted: enabled?.includes(mechanism) ?? null }
 }
 

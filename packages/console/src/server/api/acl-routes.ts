@@ -1,10 +1,20 @@
 /** The routes that list, change and explain ACLs. */
-import { type AccessDecision, type Acl, createAcls, deleteAcls, explainAccess, listAcls } from '@ottla/client/admin'
+import { type AccessDecision, type Acl, explainAccess, listAcls } from '@ottla/client/admin'
 import { UnsupportedVersionError } from '@ottla/client/errors'
-import { accessQueryOf, aclsOf, aclWarnings, checkedAcl, principalOf, superUserNotes } from '@ottla/insight/access'
+import {
+  accessQueryOf,
+  aclsOf,
+  aclWarnings,
+  checkedAcl,
+  principalOf,
+  ruleText,
+  superUserNotes,
+} from '@ottla/insight/access'
+import { addAcls, planAclRemoval, removeAcls } from '@ottla/insight/changes'
 import { ACL_OPERATIONS, ACL_RESOURCE_TYPES } from '@ottla/protocol'
-import { HttpError, orThrow } from '@ottla/service'
+import { HttpError } from '@ottla/service'
 import type { AccessAnswer, AclEntry, AclPlan, Decision } from '../../api.ts'
+import { requireComplete } from '../change-results.ts'
 import { type ApiCall, type ApiContext, objectOf, type Route, textIn } from './route.ts'
 
 type Fields = Readonly<Record<string, unknown>>
@@ -29,9 +39,8 @@ export const ACL_ROUTES: readonly Route[] = [
     gives: 'AclEntry[]',
     handle: async ({ body }, { client }) => {
       const change = changeOf(body)
-      if ('remove' in change) return (await deleteAcls(client, [change.remove])).map(entryOf)
-      for (const outcome of await createAcls(client, change.add)) orThrow(outcome)
-      return change.add.map(entryOf)
+      const changing = 'add' in change ? addAcls(client, change.add) : removeAcls(client, [change.remove])
+      return (await requireComplete(changing, ruleText)).map(entryOf)
     },
   },
   {
@@ -43,7 +52,7 @@ export const ACL_ROUTES: readonly Route[] = [
     changes: false,
     handle: async ({ body }, { client, user }): Promise<AclPlan> => {
       const change = changeOf(body)
-      const [add, remove] = 'add' in change ? [change.add, []] : [[], await listAcls(client, change.remove)]
+      const [add, remove] = 'add' in change ? [change.add, []] : [[], await planAclRemoval(client, [change.remove])]
       return {
         acls: [...add, ...remove].map(entryOf),
         warnings: await aclWarnings(client, { change: { add, remove }, user }),

@@ -1,10 +1,11 @@
 /** The routes for consumer groups: list, members and lag, deletion, and offset resets. */
 import type { Client } from '@ottla/client'
 import { deleteGroups, describeGroups } from '@ottla/client/admin'
-import { countJobs, groupSettings, retryDeadJobs } from '@ottla/client/queue'
+import { countJobs, groupSettings, moveDeadJobs } from '@ottla/client/queue'
 import { describe, GROUP_MS_MAX, groupStats, lagHistory, STATS_GROUPS_MAX, summaries } from '@ottla/insight/groups'
 import { HttpError, orThrow } from '@ottla/service'
-import { carryOut, moveOf, planMove, plannedChange } from '../offset-moves.ts'
+import { failureOf } from '../change-results.ts'
+import { carryOutMove, previewMove } from '../offset-moves.ts'
 import { type Route, wholeOf } from './route.ts'
 
 const MINUTES_MAX = 60
@@ -80,7 +81,11 @@ export const GROUP_ROUTES: readonly Route[] = [
     path: '/groups/{name}/jobs/retry',
     summary: 'Retry the dead jobs of a queue. Each job is retried only once',
     gives: 'RetriedJobs',
-    handle: async ({ part }, { client, signal }) => await retryDeadJobs(client, part('name'), { signal }),
+    handle: async ({ part }, { client, signal }) => {
+      const { error, ...moved } = await moveDeadJobs(client, part('name'), { signal })
+      if (error !== null) throw failureOf([error], `Jobs that were retried before the failure: ${moved.retried}`)
+      return moved
+    },
   },
   {
     method: 'POST',
@@ -91,7 +96,7 @@ export const GROUP_ROUTES: readonly Route[] = [
     authorize: authorizeGroup,
     gives: 'OffsetPlan',
     changes: false,
-    handle: async ({ part, body }, { client }) => await planMove(client, part('name'), moveOf(body)),
+    handle: async ({ part, body }, { client }) => await previewMove(client, part('name'), body),
   },
   {
     method: 'POST',
@@ -101,11 +106,7 @@ export const GROUP_ROUTES: readonly Route[] = [
     bodyBytesMax: OFFSETS_BYTES_MAX,
     authorize: authorizeGroup,
     gives: 'OffsetPlan',
-    handle: async ({ part, body }, { client }) => {
-      const plan = await plannedChange(client, part('name'), body)
-      await carryOut(client, part('name'), plan)
-      return plan
-    },
+    handle: async ({ part, body }, { client }) => await carryOutMove(client, part('name'), body),
   },
 ]
 

@@ -3,6 +3,7 @@ import type { Client } from '@ottla/client'
 import { listTopics } from '@ottla/client/admin'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import {
+  deleteVersions,
   effectiveSetting,
   findVersion,
   ifFound,
@@ -266,10 +267,7 @@ async function remove({ part, query }: ApiCall, context: ApiContext, version: nu
     activity: 'delete',
     resource: { type: 'subject', name: subject, data: { ...(version !== null && { version }), permanent } },
   }
-  await changeSubject(context, change, async (registry) => {
-    const path = `${subjectPath(subject)}${version === null ? '' : `/versions/${version}`}?permanent=${permanent}`
-    await registry.requestJson({ path, method: 'DELETE' })
-  })
+  await changeSubject(context, change, (registry) => deleteVersions(registry, { subject, version, permanent }))
 }
 
 /** Only the registry parses the schema, because it bounds the time for that, and the console's thread serves all users. */

@@ -22,7 +22,7 @@ import {
 import { groupsOfTopic } from '@ottla/insight/groups'
 import { HttpError, orThrow } from '@ottla/service'
 import type { Setting, Topic, TopicSummary } from '../../api.ts'
-import { carryOutDeletion, oldestRecordMs, planDeletion } from '../old-records.ts'
+import { carryOutDeletion, oldestRecordMs, previewDeletion } from '../old-records.ts'
 import { requireBrokerSettings } from '../shared-changes.ts'
 import { type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
 
@@ -123,7 +123,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
     query: { before: 'The timestamp, in milliseconds since the Unix epoch' },
     gives: 'DeletionPlan',
     handle: async ({ part, query }, { client }) =>
-      await planDeletion(client, part('name'), wholeOf(query.get('before') ?? '', 'The time')),
+      await previewDeletion(client, part('name'), wholeOf(query.get('before') ?? '', 'The time')),
   },
   {
     method: 'POST',

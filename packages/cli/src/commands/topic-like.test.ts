@@ -5,7 +5,7 @@ import { Broker } from '@ottla/broker'
 import { openClient } from '@ottla/client'
 import { alterGroupOffsets, createTopics, deleteRecords, describeConfigs } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { ottlaAt } from '../../support/ottla-command.ts'
+import { ottlaAt } from '../../../../tests/support/ottla-command.ts'
 
 const stack = new AsyncDisposableStack()
 after(() => stack.disposeAsync())

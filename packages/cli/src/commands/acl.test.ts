@@ -4,8 +4,8 @@ import { after, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { Broker } from '@ottla/broker'
 import { TestProvider } from '@ottla/broker/testing/identity-provider.ts'
-import { ottlaAt } from '../../support/ottla-command.ts'
-import { TempDirectory } from '../../support/temp-directory.ts'
+import { ottlaAt } from '../../../../tests/support/ottla-command.ts'
+import { TempDirectory } from '../../../../tests/support/temp-directory.ts'
 
 const settings = {
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
@@ -65,21 +65,6 @@ test('rejects an ACL that can never match and suggests the correct form, but all
   assert.match(await add(0, '--allow', 'read', '-g', 'bill*'), /bill\*[\s\S]*Correct syntax.*--group bill --prefix/)
   assert.match(await ottla(['acl', 'remove', 'User:a', '-g', 'bill*']), /bill\*/)
   assert.match(await ottla(['acl', 'remove', 'user:test', '-t', 'pay*']), /No ACL matches: nothing was removed/)
-})
-
-test('reset-offsets reports which offsets it set when the user is authorized for only some of them', async () => {
-  const { 'authorizer.class.name': authorizer } = settings
-  const open = { 'authorizer.class.name': authorizer, 'allow.everyone.if.no.acl.found': 'true' }
-  await using other = await Broker.start({ storage: 'memory', port: 0, settings: open })
-  const command = ottlaAt(other.bootstrap)
-  await command(['topic', 'create', 'free', 'closed', '--partitions', '1'])
-  await command(['acl', 'add', 'User:ANONYMOUS', '--allow', 'describe', '--topic', 'closed'])
-  const reset = ['group', 'reset-offsets', 'g', '--topic', 'free', '--topic', 'closed', '--to', 'earliest', '--execute']
-  const printed = await command(reset, { code: 6 })
-  assert.match(
-    printed,
-    /\nTOPIC.*\nfree .*\nOnly these offsets were reset\.\nottla: Cannot set the offset of "closed-0"/,
-  )
 })
 
 test('the ACLs of groups can be added, applied from a file, explained and removed', async () => {

@@ -7,6 +7,7 @@
  * retried too, because only a definite outcome shows whether the change was applied.
  */
 import { type Client, isLostConnection, isRetriable, retryRequest } from '@ottla/client'
+import type { ChangeOptions } from './change-result.ts'
 
 /** The total retry timeout, which is long enough for a broker restart or a failover. */
 const RETRY_TIMEOUT_MS = 30_000
@@ -19,7 +20,7 @@ const UNKNOWN = 'REQUEST_TIMED_OUT'
 export async function retryChange<T>(
   client: Pick<Client, 'backoff' | 'ports'>,
   change: (mayBeDone: boolean) => Promise<T>,
-  { signal }: { readonly signal: AbortSignal },
+  { signal }: ChangeOptions,
 ): Promise<T> {
   let lost: unknown = null
   const attempt = async (): Promise<T> => {
@@ -30,7 +31,7 @@ export async function retryChange<T>(
   const canRetry = (error: unknown): boolean => {
     const isLost = isLostConnection(error) || error instanceof UnknownOutcome || isUnknown(error)
     if (isLost) lost ??= error
-    return lost !== null && (isLost || isRetriable(error)) && !signal.aborted
+    return lost !== null && (isLost || isRetriable(error)) && signal?.aborted !== true
   }
   try {
     return await retryRequest(client, attempt, { canRetry, signal, timeoutMs: RETRY_TIMEOUT_MS })

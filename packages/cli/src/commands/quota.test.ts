@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { Broker } from '@ottla/broker'
-import { ottlaAt } from '../../support/ottla-command.ts'
+import { ottlaAt } from '../../../../tests/support/ottla-command.ts'
 
 const broker = await Broker.start({ storage: 'memory', port: 0 })
 const ottla = ottlaAt(broker.bootstrap)

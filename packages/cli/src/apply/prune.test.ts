@@ -1,0 +1,91 @@
+/** The cases of `ottla apply --prune` in which the cluster changes, or a step fails, after the plan. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createAcls, createTopics, deleteTopics, deleteUserCredential, setUserCredential } from '@ottla/client/admin'
+import { aclOf, onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
+import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
+import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
+import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-scram-credentials.ts'
+import { commandLine } from '../testing/cli-fixture.ts'
+import { type UserPlanning, userChanges } from './user-changes.ts'
+
+const FILE = 'topics: [{ name: new }]\nusers: [{ name: ann }]\nacls: [{ principal: User:bob, deny: read, topic: x }]'
+const APPLY = 'apply /file --prune acls,users,topics --execute'
+const ACLS = 'ann allow,ann deny,bob deny'
+const DONE = 'new; ann:256; bob deny'
+
+/** Acts between the plan and the first change. */
+const afterPlan = (act: (it: TwoBrokers) => Promise<unknown>) => (it: TwoBrokers) =>
+  it.faults.before(CreateAcls, () => act(it))
+
+const CASES: [event: string, act: (it: TwoBrokers) => unknown, code: number, state: string][] = [
+  ['a topic is recreated', afterPlan((it) => it.recreate('a')), 0, `a ${DONE}`],
+  ['a topic is deleted', afterPlan((it) => deleteTopics(it.client, ['a'])), 0, DONE],
+  [
+    'a user is deleted',
+    afterPlan((it) => deleteUserCredential(it.client, { user: 'ann', mechanism: 'SCRAM-SHA-512' })),
+    0,
+    DONE,
+  ],
+  ['another creates the new topic', afterPlan((it) => it.fill('new')), 5, `a b new; ann:256 ann:512; ${ACLS}`],
+  ['a topic is hidden', afterPlan((it) => it.deny('all topic a')), 6, `b new; ann:256 ann:512; ${ACLS}`],
+  [
+    'a topic may not be deleted',
+    afterPlan((it) => it.deny('delete cluster').then(() => it.deny('delete topic b'))),
+    6,
+    `b new; ann:256 ann:512; ${ACLS}`,
+  ],
+  [
+    'an ACL may not be created',
+    afterPlan((it) => it.deny('alter cluster')),
+    6,
+    'a b; ann:256 ann:512; ann allow,ann deny',
+  ],
+  ['a user cannot be deleted', (it) => it.faults.reject(AlterUserScramCredentials), 1, `new; ann:256 ann:512; ${ACLS}`],
+  [
+    'the second ACL cannot be deleted',
+    (it) => it.faults.before(DeleteAcls, async () => it.faults.reject(DeleteAcls)),
+    1,
+    'new; ann:256; ann deny,bob deny',
+  ],
+]
+
+async function addUser({ client }: TwoBrokers): Promise<void> {
+  for (const mechanism of ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const)
+    await setUserCredential(client, { user: 'ann', mechanism, password: 'x' })
+}
+
+for (const [event, act, code, state] of CASES) {
+  test(
+    `pruning ${code === 0 ? 'completes' : 'stops'} if ${event}`,
+    onTwoBrokers(async (it) => {
+      await createTopics(it.client, [{ name: 'a' }, { name: 'b' }])
+      await createAcls(it.client, ['ann allow all topic x', 'ann deny write topic x'].map(aclOf))
+      await addUser(it)
+      act(it)
+      assert.match(
+        await commandLine(it)(APPLY, { code, file: FILE }),
+        code === 0 ? /Made 7 changes/ : /Stopped after \d of 7/,
+      )
+      const acls = (await it.acls()).map((text) => text.split(' ', 2).join(' '))
+      assert.equal([await it.topics(), await it.users(), acls].join('; '), state)
+    }),
+  )
+}
+
+test(
+  'no credential of the user of the command is pruned',
+  onTwoBrokers(async (it) => {
+    await addUser(it)
+    const planAs = (username: string) => {
+      const planning = {
+        client: it.client,
+        prune: new Set(['users']),
+        context: { clientSettings: { sasl: { username } } },
+      }
+      return userChanges([], planning as unknown as UserPlanning)
+    }
+    await assert.rejects(planAs('ann'), /would delete "ann"/)
+    assert.equal((await planAs('bob')).length, 2)
+  }),
+)

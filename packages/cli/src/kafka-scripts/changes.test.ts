@@ -1,0 +1,65 @@
+/** What the scripts delete and reset. tests/compat/kafka-scripts compares their output with Kafka's. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createTopics } from '@ottla/client/admin'
+import { onTwoBrokers } from '@ottla/client/testing/two-brokers.ts'
+import { commandLine } from '../testing/cli-fixture.ts'
+
+test(
+  'kafka-consumer-groups changes only the selected offsets of inactive groups',
+  onTwoBrokers(async (it) => {
+    await it.fill('a', 'b')
+    await it.commit('g', 'a0=1 b0=2')
+    await it.commit('busy', 'a0=1')
+    await it.join('busy', 'a')
+    const reset = '--reset-offsets --group g'
+    const steps: [options: string, output: RegExp, committed: string][] = [
+      [`${reset} --all-topics --to-latest`, /^WARN: No action.*g a 0 4/s, 'a0=1 b0=2'],
+      [`${reset} --all-topics --to-earliest --dry-run --export`, /^a,0,0\nb,0,0\n/, 'a0=1 b0=2'],
+      [`${reset} --topic a --to-current --execute`, /g a 1 4/, 'a0=1 a1=4 b0=2'],
+      [`${reset} --topic a:1 --to-offset 3 --execute`, /g a 1 3/, 'a0=1 a1=3 b0=2'],
+      [`${reset} --topic b:0 --to-datetime 1970-01-01T01:00:04.000+01:00 --execute`, /g b 0 3/, 'a0=1 a1=3 b0=3'],
+      [`${reset} --topic b:0 --by-duration P30000D --dry-run`, /g b 0 0/, 'a0=1 a1=3 b0=3'],
+      ['--reset-offsets --all-groups --all-topics --shift-by -1 --execute', /'busy' is inactive/, 'a0=0 a1=2 b0=2'],
+      ['--delete-offsets --group g --topic a:1', /^Request succeeded/, 'a0=0 b0=2'],
+      ['--delete-offsets --group busy --topic a --topic b', /Error: Encountered some/, 'a0=0 b0=2'],
+      ['--delete --group g --group busy', /'busy' could not be deleted.*successfully: 'g'\n$/s, ''],
+    ]
+    const script = (options: string, code = 0) =>
+      commandLine(it)(`kafka-script kafka-consumer-groups ${options}`, { code })
+    await script('--delete --group g --dry-run', 1)
+    for (const [options, output, committed] of steps) {
+      assert.match(await script(options), output)
+      assert.deepEqual([await it.committed('g'), await it.committed('busy')], [committed, 'a0=1'], options)
+    }
+    await it.deny('read topic b')
+    assert.match(await script(`${reset} --topic a --topic b:0 --to-latest --execute`), /^\nError: .*TopicAuthorization/)
+  }),
+)
+
+test(
+  'kafka-topics deletes the topics whose whole name matches, and kafka-configs one credential',
+  onTwoBrokers(async (it) => {
+    const ottla = commandLine(it)
+    await createTopics(
+      it.client,
+      ['a', 'ab', 'b', 'ba'].map((name) => ({ name, configs: { 'deletion.protection': `${name === 'ba'}` } })),
+    )
+    for (const [options, code, left] of [
+      ['--delete', 1, 'a ab b ba'],
+      ['--delete --topic a,b', 0, 'ab ba'],
+      ['--delete --topic a', 1, 'ab ba'],
+      ['--delete --topic a --if-exists', 0, 'ab ba'],
+      ['--alter --topic ab --partitions 2', 0, 'ab ba'],
+      ['--delete --topic .*', 1, 'ba'],
+    ] as const) {
+      await ottla(`kafka-script kafka-topics ${options}`, { code })
+      assert.equal(await it.topics(), left, options)
+    }
+    const alter = 'kafka-script kafka-configs --alter --entity-type users --entity-name ann'
+    await ottla(`${alter} --add-config SCRAM-SHA-256=[password=x],SCRAM-SHA-512=[password=x]`)
+    await ottla(`${alter} --delete-config SCRAM-SHA-512,producer_byte_rate`, { code: 1 })
+    for (const code of [0, 1]) await ottla(`${alter} --delete-config SCRAM-SHA-256`, { code })
+    assert.equal(await it.users(), 'ann:512')
+  }),
+)

@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
+import { AssignedConsumer } from '../consumer/assigned-consumer.ts'
+import { addDeadJobs, addDeadLetter } from '../testing/dead-jobs.ts'
+import { onTwoBrokers, reasonOf, SECOND, type TwoBrokers } from '../testing/two-brokers.ts'
+import { moveDeadJobs, retryDeadJobs } from './retry-dead-jobs.ts'
+
+async function valuesIn({ client, time }: TwoBrokers, topic: string): Promise<string> {
+  // The markers of a transaction are written after its commit has returned.
+  await time.sleep(100)
+  const assignments = [0, 1].map((partition) => ({ topic, partition, from: 'beginning', until: 'end' }) as const)
+  await using reader = await AssignedConsumer.open(client, { assignments, isolation: 'read_committed' })
+  return (await Array.fromAsync(reader.records(), ({ value }) => `${value ?? '-'}`)).sort().join('')
+}
+
+const failAfterCommit = ({ faults }: TwoBrokers) =>
+  faults.reject(DeleteRecords, ({ topics }) => topics[0]!.partitions[0]!.offset > 0)
+
+const CASES: [event: string, act: (it: TwoBrokers) => unknown, result: RegExp, jobs: string, dead: string][] = [
+  ['a letter has no value', (it) => addDeadLetter(it.client, { value: null }), /^4 1 done/, 'abcd', '-'],
+  ['a letter is of another topic', (it) => addDeadLetter(it.client, { topic: 'other' }), /^4 1 done/, 'abcd', 'e'],
+  [
+    'a letter is of another group',
+    (it) => addDeadLetter(it.client, { group: 'other' }),
+    /^2 0 .*group "other"/,
+    'ab',
+    'cde',
+  ],
+  [
+    'a letter arrives meanwhile',
+    (it) => it.faults.before(DeleteRecords, () => addDeadLetter(it.client, {})),
+    /^4 0 done/,
+    'abcd',
+    'e',
+  ],
+  ['a deletion fails', failAfterCommit, /^2 0 planted/, 'ab', 'abcd'],
+  ['deleting is denied', (it) => it.deny('delete topic q.dead'), /^TOPIC_AUTHORIZATION_FAILED/, '', 'abcd'],
+  ['writing is denied', (it) => it.deny('write topic q'), /^TOPIC_AUTHORIZATION_FAILED/, '', 'abcd'],
+  ['a leader fails', (it) => it.faults.reject(ListOffsets, (_, at) => at === SECOND), /^planted/, '', 'abcd'],
+]
+
+for (const [event, act, result, jobs, dead] of CASES) {
+  test(
+    `retrying dead jobs loses none, and reports what it has done, if ${event}`,
+    onTwoBrokers(async (it) => {
+      await addDeadJobs(it.client)
+      await act(it)
+      const moving = moveDeadJobs(it.client, 'q', {})
+      assert.match(
+        await moving.then(({ retried, kept, error }) => `${retried} ${kept} ${reasonOf(error)}`, reasonOf),
+        result,
+      )
+      it.faults.clear()
+      assert.deepEqual([await valuesIn(it, 'q'), await valuesIn(it, 'q.dead')], [jobs, dead])
+    }),
+  )
+}
+
+test(
+  'a later call completes a failed one, repeats no job, and counts its limit across partitions',
+  onTwoBrokers(async (it) => {
+    await addDeadJobs(it.client)
+    failAfterCommit(it)
+    await assert.rejects(retryDeadJobs(it.client, 'q', { countMax: 1 }), /planted/)
+    it.faults.clear()
+    assert.deepEqual(await retryDeadJobs(it.client, 'q', { countMax: 2 }), { retried: 2, kept: 0 })
+    assert.deepEqual([await valuesIn(it, 'q'), await valuesIn(it, 'q.dead')], ['abc', 'd'])
+    await assert.rejects(retryDeadJobs(it.client, 'q', { countMax: 0 }), /positive integer/)
+    await assert.rejects(retryDeadJobs(it.client, 'other'), /needs the settings/)
+  }),
+)

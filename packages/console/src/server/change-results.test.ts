@@ -1,0 +1,109 @@
+/** Tests that a route fails if any part of its change does, and says which parts were done. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { Broker } from '@ottla/broker'
+import { openClient } from '@ottla/client'
+import { alterGroupOffsets, createAcls, createTopics, listGroupOffsets } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { addDeadJobs } from '@ottla/client/testing/dead-jobs.ts'
+import { Intercepts, setError } from '@ottla/client/testing/intercepts.ts'
+import { aclOf, OPEN_AUTHORIZER, offsetsOf } from '@ottla/client/testing/two-brokers.ts'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
+import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
+import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-scram-credentials.ts'
+import type { Topic } from '../api.ts'
+import { TestConsole } from '../testing/console-fixture.ts'
+import { requireComplete } from './change-results.ts'
+
+/** The topics `a` and `b` have two partitions. Those of `a` have a record each. */
+async function open(t: TestContext) {
+  const stack = new AsyncDisposableStack()
+  t.after(() => stack.disposeAsync())
+  const settings = {
+    ...OPEN_AUTHORIZER,
+    'offsets.topic.num.partitions': '1',
+    'transaction.state.log.num.partitions': '1',
+  }
+  const { bootstrap } = stack.use(await Broker.start({ storage: 'memory', port: 0, settings }))
+  const client = stack.use(await openClient({ bootstrap }))
+  await createTopics(
+    client,
+    ['a', 'b'].map((name) => ({ name, partitions: 2 })),
+  )
+  await stack.use(new Producer(client)).sendBatch(
+    'a',
+    [0, 1].map((partition) => ({ partition, value: 'x' })),
+  )
+  const console = stack.use(new TestConsole(bootstrap))
+  /** Returns the status, and the code and the message of an error. */
+  const send = async (line: string, body?: object): Promise<string> => {
+    const [method, path] = line.split(' ') as [string, string]
+    const { status, text } = await console.request(`/api/v1${path}`, { method, body })
+    return status < 400 ? `${status}` : `${status} ${JSON.parse(text).code ?? '-'} ${JSON.parse(text).message}`
+  }
+  return { client, console, send, faults: new Intercepts(t) }
+}
+
+test('a deletion of records needs every partition, in its preview and in its result', async (t) => {
+  const { console, send, faults } = await open(t)
+  const topic = () => console.get<Topic>('/topics/a')
+  const { id } = await topic()
+  for (const [offsets, topicId, response, starts] of [
+    [[1, -1], id, /^400 /, '0,0'],
+    [[1, 1], 'earlier', /^409 PLAN_IS_OLD [^;]*recreated in the meantime$/, '0,0'],
+    [[1, 2], id, /^409 OFFSET_OUT_OF_RANGE .*\nDone: a-0\. Failed: a-1$/, '1,0'],
+    [[0, 1], undefined, /^204$/, '1,1'],
+  ] as const) {
+    const plan = offsets.map((before, partition) => ({ partition, before }))
+    assert.match(await send('POST /topics/a/deletions', { plan, topicId }), response)
+    assert.equal((await topic()).partitionList.map(({ start }) => start).join(), starts)
+  }
+  faults.reject(ListOffsets)
+  assert.match(await send('GET /topics/a/deletions?before=1'), /^500 - planted\.\nTo delete records only from/)
+})
+
+test('a reset of offsets changes the selected partitions, and names those that are denied', async (t) => {
+  const { client, send } = await open(t)
+  await alterGroupOffsets(client, 'g', { offsets: offsetsOf('a0=0 a1=0 b0=7') })
+  await createAcls(client, [aclOf('* allow describe topic b')])
+  for (const [body, response, offsets] of [
+    [{ topic: 'a', partition: 0, to: { at: 'end' } }, /^200$/, '1,0,7'],
+    [{ topic: 'a', partition: 2, to: { at: 'end' } }, /^404 /, '1,0,7'],
+    [{ partition: 0, to: { at: 'start' } }, /^400 /, '1,0,7'],
+    [{ plan: [{ topic: 'a', partition: 0, old: 0, new: 0 }] }, /^409 PLAN_IS_OLD/, '1,0,7'],
+    [{ to: { at: 'start' } }, /^403 TOPIC_AUTHORIZATION_FAILED .*\nDone: a-0, a-1\. Failed: b-0$/, '0,0,7'],
+  ] as const) {
+    assert.match(await send('POST /groups/g/offsets', body), response)
+    assert.equal((await listGroupOffsets(client, 'g')).map(({ offset }) => offset).join(), offsets)
+  }
+})
+
+test('a change of ACLs, users or dead jobs that fails halfway says what was done', async (t) => {
+  const { client, send, faults } = await open(t)
+  faults.once(CreateAcls, async (_, forward) => {
+    const response = await forward()
+    setError(response.results[1], 'INVALID_REQUEST')
+    return response
+  })
+  assert.match(
+    await send('PATCH /acls', { add: { principal: 'User:ann', allow: ['all'], deny: ['write'], topic: ['x'] } }),
+    /^400 INVALID_REQUEST .*\nDone: allow all on topic x\. Failed: deny write on topic x$/,
+  )
+  for (const mechanism of ['SCRAM-SHA-256', 'SCRAM-SHA-512'])
+    await send('POST /users', { name: 'ann', password: 'x', mechanism })
+  faults.reject(AlterUserScramCredentials, ({ deletions }) => deletions[0]!.mechanism === 1)
+  assert.equal(await send('DELETE /users/ann'), '500 - planted.\nDone: SCRAM-SHA-512. Failed: SCRAM-SHA-256')
+  await addDeadJobs(client)
+  faults.reject(DeleteRecords, ({ topics }) => topics[0]!.partitions[0]!.partitionIndex === 1)
+  assert.match(await send('POST /groups/q/jobs/retry', {}), /^500 - planted\.\n.* before the failure: 2$/)
+  for (const line of ['DELETE /groups/typo', 'DELETE /topics/typo']) assert.match(await send(line), /^404 /)
+})
+
+test('a message lists at most 20 parts of each kind', async () => {
+  const parts = [...Array(21).keys()]
+  const failed = parts.slice(1).map((part) => ({ part, error: new Error('planted') }))
+  await assert.rejects(requireComplete(Promise.resolve({ done: parts, failed }), String), {
+    message: /^planted\.\nDone: 0, .* 19 and 1 more\. Failed: 1, .* 20$/,
+  })
+})

@@ -1,0 +1,36 @@
+/** Turns a change that has failed in any part into an error response, which says what was done and what was not. */
+import { type ChangeResult, errorsOf, StalePlanError } from '@ottla/insight/changes'
+import { HttpError, httpErrorOf } from '@ottla/service'
+
+/** The number of parts or reasons that a message lists. */
+const LISTED_MAX = 20
+
+/** Resolves with the parts if all of them are done. */
+export async function requireComplete<Part>(
+  change: Promise<ChangeResult<Part>>,
+  nameOf: (part: Part) => string,
+): Promise<readonly Part[]> {
+  const { done, failed } = await change.catch((error: Error) => {
+    throw failureOf([error])
+  })
+  if (failed.length === 0) return done
+  const summary = `Done: ${listed(done.map(nameOf), ', ')}. Failed: ${listed(
+    failed.map(({ part }) => nameOf(part)),
+    ', ',
+  )}`
+  throw failureOf(errorsOf({ failed }), done.length === 0 ? undefined : summary)
+}
+
+/** The first error determines the status and the code. The summary has a line of its own, which a page keeps if it translates the code. */
+export function failureOf(errors: readonly Error[], summary?: string): HttpError {
+  const [cause] = errors
+  const { status, code } = cause instanceof StalePlanError ? { status: 409, code: 'PLAN_IS_OLD' } : httpErrorOf(cause)
+  const reasons = listed([...new Set(errors.map(({ message }) => message))], '; ')
+  const message = summary === undefined ? reasons : `${reasons}.\n${summary}`
+  return new HttpError(status, message, { cause, ...(code !== null && { code }) })
+}
+
+function listed(texts: readonly string[], separator: string): string {
+  const more = texts.length > LISTED_MAX ? ` and ${texts.length - LISTED_MAX} more` : ''
+  return texts.slice(0, LISTED_MAX).join(separator) + more
+}

@@ -1,0 +1,13 @@
+/** The entry point for the planners and executors of destructive operations. The command line and the console only present them. */
+export { addAcls, planAclRemoval, removeAcls } from './acl-changes.ts'
+export { type ChangeResult, errorsOf, StalePlanError } from './change-result.ts'
+export { credentialsOf, removeCredentials, setPassword } from './credential-changes.ts'
+export {
+  executeOffsetReset,
+  type OffsetReset,
+  type PlannedOffset,
+  planOffsetReset,
+  type ResetTarget,
+} from './offset-reset.ts'
+export { executeRecordDeletion, type PlannedDeletion, planRecordDeletion } from './record-deletion.ts'
+export { retryChange } from './retry-change.ts'
