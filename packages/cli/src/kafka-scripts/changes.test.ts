@@ -33,7 +33,10 @@ test(
       assert.deepEqual([await it.committed('g'), await it.committed('busy')], [committed, 'a0=1'], options)
     }
     await it.deny('read topic b')
-    assert.match(await script(`${reset} --topic a --topic b:0 --to-latest --execute`), /^\nError: .*TopicAuthorization/)
+    assert.match(
+      await script(`${reset} --topic a --topic b:0 --to-latest --execute`),
+      /OFFSET\ng a 0 4\ng a 1 4\n\nError: .*TopicAuthorization/,
+    )
   }),
 )
 

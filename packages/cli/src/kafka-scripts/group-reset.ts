@@ -53,13 +53,12 @@ export async function resetGroups(
     context.streams.writeError('WARN: No action will be performed as the --execute option is missing.\n')
   const selected = await resolvePartitions(client, options.all('topic').map(parseTopicPartitions), signal)
   const rows: (string | number)[][] = []
-  for (const group of groups) {
+  const resetOne = async (group: string): Promise<void> => {
     const { error, members, state } = await describeGroup(client, group, signal)
     if (error !== null && error.error !== 'GROUP_ID_NOT_FOUND') throw error
     if (members.length > 0) {
       const problem = `Assignments can only be reset if the group '${group}' is inactive`
-      await print(context, `\nError: ${problem}, but the current state is ${state}.\n`)
-      continue
+      return await print(context, `\nError: ${problem}, but the current state is ${state}.\n`)
     }
     const committed = await committedOffsets(client, group, signal)
     const current = new Set(committed.map(partitionKey))
@@ -67,10 +66,26 @@ export async function resetGroups(
       return { ...one, target: options.has('to-current') && !current.has(partitionKey(one)) ? END : target }
     })
     const plan = await planOffsetReset(client, resets, { committed, signal })
-    if (mode === 'execute') throwFirst(errorsOf(await executeOffsetReset(client, group, { plan, signal })))
-    rows.push(...plan.map((row) => [group, row.topic, row.partition, row.new]))
+    const result =
+      mode === 'execute' ? await executeOffsetReset(client, group, { plan, signal }) : { done: plan, failed: [] }
+    rows.push(...result.done.map((row) => [group, row.topic, row.partition, row.new]))
+    throwFirst(errorsOf(result))
   }
-  const text = options.has('export')
+  const show = () => print(context, offsetsText(rows, { groups, options }))
+  try {
+    for (const group of groups) await resetOne(group)
+  } catch (error) {
+    if (mode === 'execute' && rows.length > 0) await show()
+    throw error
+  }
+  await show()
+}
+
+function offsetsText(
+  rows: readonly (string | number)[][],
+  { groups, options }: { readonly groups: readonly string[]; readonly options: Options },
+): string {
+  return options.has('export')
     ? `${linesText(
         rows.map((row) =>
           row
@@ -80,7 +95,6 @@ export async function resetGroups(
         ),
       )}\n`
     : `\n${columnsText({ GROUP: 15, TOPIC: 15, PARTITION: 10, 'NEW-OFFSET': 0 }, rows)}`
-  await print(context, text)
 }
 
 function csvField(cell: string | number): string {

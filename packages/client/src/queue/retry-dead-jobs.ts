@@ -75,7 +75,7 @@ export async function moveDeadJobs(
     }
     return { retried: mover.retried, kept: mover.kept, error: null }
   } catch (error) {
-    if (mover.retried === 0 || options.signal?.aborted === true) throw error
+    if (mover.retried === 0) throw error
     return { retried: mover.retried, kept: mover.kept, error: error as Error }
   }
 }

@@ -69,6 +69,10 @@ test(
     const invalid = 'ann allow alter cluster misnamed'
     faults.once(CreateAcls, () => Promise.reject(new ProtocolError('REQUEST_TIMED_OUT')))
     assert.deepEqual(linesOf(await addAcls(client, [A, invalid, B].map(aclOf))), [A, B, `${invalid}: INVALID_REQUEST`])
+    await deny('describe cluster')
+    assert.deepEqual(linesOf(await removeAcls(client, [aclOf('* deny describe cluster')])), [
+      '* deny describe cluster kafka-cluster',
+    ])
     await deny('alter cluster')
     assert.deepEqual(linesOf(await addAcls(client, [aclOf(A)])), [`${A}: ${DENIED}`])
     await assert.rejects(removeAcls(client, [aclOf(OTHER)]), { error: DENIED })

@@ -1,5 +1,5 @@
 /** Adds ACLs, and plans and executes their removal. */
-import type { Client } from '@ottla/client'
+import { type Client, isOneOf } from '@ottla/client'
 import { type Acl, type AclQuery, createAcls, deleteAcls, listAcls } from '@ottla/client/admin'
 import { type ChangeOptions, type ChangeResult, resultOf } from './change-result.ts'
 import { retryChange } from './retry-change.ts'
@@ -31,7 +31,11 @@ export async function removeAcls(
   options: ChangeOptions = {},
 ): Promise<ChangeResult<Acl>> {
   // If the response to the deletion is lost, only this listing shows which ACLs existed.
-  const planned = await planAclRemoval(client, queries, options)
+  const planned = await planAclRemoval(client, queries, options).catch((error: unknown) => {
+    // A user who is denied only Describe may still remove ACLs, such as that rule.
+    if (isOneOf(error, ['CLUSTER_AUTHORIZATION_FAILED'])) return []
+    throw error
+  })
   try {
     const deleted = await retryChange(client, () => deleteAcls(client, queries, options), options)
     return { done: [...byKey([...planned, ...deleted]).values()], failed: [] }

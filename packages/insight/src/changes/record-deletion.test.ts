@@ -132,7 +132,7 @@ test(
     await fill('a')
     const plan = await planRecordDeletion(client, 'a', { before: END, partitions: [0] })
     faults.loseResponse(DeleteRecords, () => recreate('a'))
-    const { done, failed } = await executeRecordDeletion(client, plan)
+    const { done, failed } = await executeRecordDeletion(client, { ...plan, topicId: undefined })
     assert.deepEqual([textOf({ deletions: done, failed }), await starts('a')], [`0 ${RECREATED}`, '0 0'])
   }),
 )

@@ -32,7 +32,7 @@ interface DeletionRequest extends ChangeOptions {
 
 interface Deletions<Row> {
   readonly topic: string
-  /** If given, a topic that was recreated under the same name is not changed. */
+  /** A topic with another id is not changed. Default: the id at the start of the execution. */
   readonly topicId?: string | undefined
   readonly deletions: readonly Row[]
 }
@@ -81,12 +81,13 @@ export async function executeRecordDeletion<Row extends Deletion>(
   plan: Deletions<Row>,
   options: ChangeOptions = {},
 ): Promise<ChangeResult<Row>> {
-  const { partitions } = await describeTopic(client, plan.topic, options)
+  const { partitions, topicId: currentId } = await describeTopic(client, plan.topic, options)
+  const { topic, topicId = currentId } = plan
   const leaders = new Map(partitions.map(({ partition, leader }) => [partition, leader]))
   const byLeader = Map.groupBy(plan.deletions, ({ partition }) => leaders.get(partition))
   const outcomes = await inParallel([...byLeader.values()], (deletions) =>
-    retryChange(client, () => deleteOnce(client, { ...plan, deletions }, options), options).catch((error: Error) =>
-      deletions.map((part) => ({ part, error })),
+    retryChange(client, () => deleteOnce(client, { topic, topicId, deletions }, options), options).catch(
+      (error: Error) => deletions.map((part) => ({ part, error })),
     ),
   )
   return resultOf(outcomes.flat().sort((a, b) => a.part.partition - b.part.partition))
@@ -97,7 +98,7 @@ async function deleteOnce<Row extends Deletion>(
   { topic, topicId, deletions }: Deletions<Row>,
   options: ChangeOptions,
 ): Promise<{ part: Row; error: Error | null }[]> {
-  if (topicId !== undefined && topicId !== (await describeTopic(client, topic, options)).topicId)
+  if (topicId !== (await describeTopic(client, topic, options)).topicId)
     throw new StalePlanError(`Cannot delete records of "${topic}": the topic has been recreated in the meantime`)
   const wanted = deletions.map(({ partition, before }) => ({ topic, partition, beforeOffset: before }))
   const outcomes = new Map((await deleteRecords(client, wanted, options)).map((one) => [one.partition, one]))

@@ -6,6 +6,7 @@ import type { Timers } from '@ottla/base/time'
 import { Broker } from '@ottla/broker'
 import { openClient } from '@ottla/client'
 import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
+import { ConnectionClosedError, RequestTimeoutError } from '@ottla/client/errors'
 import { Producer } from '@ottla/client/producer'
 import { FIRST, onTwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import { errorCode, type RequestOf, type ResponseOf } from '@ottla/protocol'
@@ -80,19 +81,21 @@ test('a partition that fails affects only the groups that read it', async (t) =>
 })
 
 test(
-  'a slow leader is asked once, and delays the lags only by its own time',
+  'a slow leader delays the lags only by its own time, and is asked again after a lost connection',
   onTwoBrokers(async ({ time, client, fill, commit, faults }) => {
     await fill('a')
     const groups = { first: 'a0=3', second: 'a1=4', both: 'a0=2 a1=4' }
     for (const [name, offsets] of Object.entries(groups)) await commit(name, offsets)
-    for (const [fails, expected] of [
-      [false, ['1', '0', '0,2']],
-      [true, ['1', 'planted', 'planted']],
+    for (const [failure, expected] of [
+      [null, ['1', '0', '0,2']],
+      [new ConnectionClosedError('planted'), ['1', '0', '0,2']],
+      [new RequestTimeoutError('planted'), ['1', 'planted', 'planted']],
     ] as const) {
       faults.on(ListOffsets, async (_, send, address) => {
         if (address === FIRST) return await send()
         await time.sleep(6_000)
-        return await (fails ? Promise.reject(new Error('planted')) : send())
+        if (failure instanceof ConnectionClosedError) faults.clear()
+        return await (failure === null ? send() : Promise.reject(failure))
       })
       const startMs = time.monotonicMs()
       const found = await offsetsOfGroups(client, Object.keys(groups), { timeoutMs: 5_000 })

@@ -5,6 +5,7 @@
 import type { Timer } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { type GroupOffset, type GroupPosition, groupPositions, listGroupOffsets, withLags } from '@ottla/client/admin'
+import { RequestTimeoutError } from '@ottla/client/errors'
 import { inParallel } from '../in-parallel.ts'
 
 /** How long a group's commits wait for those of other groups. Records that arrive meanwhile count as lag. */
@@ -29,7 +30,7 @@ export async function offsetsOfGroups(
   let timer: Timer | undefined
   const flush = (): void => {
     timer?.cancel()
-    requests.push(sharedLags(client, lingering.splice(0), options))
+    requests.push(sharedLags(client, lingering.splice(0)))
   }
   await inParallel(names, async (name) => {
     const positions = await groupPositions(client, name, options).catch((error: Error) => error)
@@ -43,16 +44,13 @@ export async function offsetsOfGroups(
 }
 
 /**
- * Asks each leader once. If that fails, the leader's groups are left out, so that each asks alone and gets its own error. They get the shared
- * error only if their time is up.
+ * Asks each leader once. If that fails, the leader's groups are left out, so that each asks alone and gets its own error. A timeout is
+ * shared, because asking again would double the wait.
  */
 async function sharedLags(
   client: Client,
   groups: readonly Committed[],
-  { timeoutMs }: { readonly timeoutMs: number },
 ): Promise<ReadonlyMap<string, GroupOffset[] | Error>> {
-  const { clock } = client.ports
-  const deadlineMs = clock.monotonicMs() + timeoutMs
   const rows = groups.flatMap(({ name, positions }) => positions.map((position) => ({ name, position })))
   // This only saves a request for each topic: `withLags` looks up those that are missing.
   await client.metadata.findAll([...new Set(rows.map(({ position }) => position.topic))]).catch(() => {})
@@ -69,7 +67,7 @@ async function sharedLags(
       for (const [i, { name }] of led.entries()) found.get(name)?.push(...offsets[i]!)
     } catch (error) {
       for (const { name } of led) found.delete(name)
-      if (clock.monotonicMs() >= deadlineMs) for (const { name } of led) errors.set(name, error as Error)
+      if (error instanceof RequestTimeoutError) for (const { name } of led) errors.set(name, error)
     }
   }
   await Promise.all(byLeader.values().map(ask))

@@ -1,0 +1,69 @@
+/** The decisions of `ottla link promote`, on scripted comparisons. link-promotion.test.ts runs it on real links. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createTopics } from '@ottla/client/admin'
+import { onTwoBrokers } from '@ottla/client/testing/two-brokers.ts'
+import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
+import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
+import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
+import { commandLine } from '../testing/cli-fixture.ts'
+
+/** Each comparison is a list of `NAME=STATUS`, and the last one repeats. */
+const CASES: [options: string, comparisons: string[], code: number, promoted: string][] = [
+  ['', ['users=note'], 0, 'a=caught-up b=caught-up'],
+  ['', ['records:b=pending', ''], 0, 'a=caught-up b=caught-up'],
+  ['', ['records:b=pending'], 1, ''],
+  ['', ['records:a=pending group:g=different', ''], 1, ''],
+  ['', ['acls=unknown', ''], 1, ''],
+  ['', ['fails'], 1, ''],
+  ['', ['', 'records:b=different'], 1, 'a=caught-up b=caught-up'],
+  [' --accept topic:a', ['records:a=different records:b=different'], 1, ''],
+  [' --accept topic:a', ['group:a=different'], 1, ''],
+  [' --accept topic:*', ['records:a=different records:b=pending settings:b=different'], 0, 'a=now b=caught-up'],
+  [' --accept topic:b', ['topic:b=unknown'], 0, 'a=caught-up b=now'],
+  [' --now', ['fails'], 0, 'a=now b=now'],
+  [' --topic b --topic plain', [''], 0, 'b=caught-up'],
+  [' --topic b --topic foreign', [''], 2, ''],
+  [' --topic b --topic typo --now', [''], 2, ''],
+]
+
+test(
+  'mirrors are promoted only if each difference is accepted, and stop early only if they cannot catch up',
+  onTwoBrokers(async (it) => {
+    await createTopics(
+      it.client,
+      ['a', 'b', 'foreign', 'plain'].map((name) => ({ name })),
+    )
+    for (const [options, comparisons, code, expected] of CASES) {
+      const links = new Map(Object.entries({ old: 'a setting', a: 'old', b: 'old', foreign: 'another' }))
+      const promoted: string[] = []
+      let round = 0
+      it.faults.on(DescribeConfigs, async ({ resources }) => {
+        const value = links.get(resources[0]!.resourceName)
+        return { results: [{ errorCode: 0, configs: value === undefined ? [] : [{ name: 'mirror.link', value }] }] }
+      })
+      it.faults.on(IncrementalAlterConfigs, async ({ resources }) => {
+        const { resourceName, configs } = resources[0]!
+        it.time.after(200, () => {
+          promoted.push(`${resourceName}=${configs[0]!.value}`)
+          links.delete(resourceName)
+        })
+        return { responses: [{ errorCode: 0 }] }
+      })
+      it.faults.on(VerifyLink, async () => {
+        const text = comparisons[round++] ?? comparisons.at(-1)!
+        const differences = Array.from(text.matchAll(/(\S+)=(\S+)/g), ([, name, status]) => ({
+          name,
+          status,
+          reason: '',
+          remedy: '',
+          lag: 1,
+        }))
+        return { errorCode: text === 'fails' ? -1 : 0, topics: [], differences, unverified: [] }
+      })
+      await commandLine(it)(`link promote old${options}`, { code })
+      if (code !== 0) await it.time.sleep(300)
+      assert.equal(promoted.join(' '), expected, `${options} ${comparisons}`)
+    }
+  }),
+)

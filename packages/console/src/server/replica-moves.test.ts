@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { alterPartitionReassignments } from '@ottla/client/admin'
+import { setError } from '@ottla/client/testing/intercepts.ts'
+import { onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
+import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-partition-reassignments.ts'
+import { ExplainAccess } from '@ottla/protocol/apis/10030-explain-access.ts'
+import type { PlanRunner } from './plan-runner.ts'
+import { cancelAll, finishMoves, startMoves } from './replica-moves.ts'
+
+/** A caller whose console has this many waiting moves. `calls` records what is done to the console's plan. */
+function callerOf({ client }: TwoBrokers, { waiting = 0, errors = [] as Error[] } = {}) {
+  const calls: string[] = []
+  const start = async () => {
+    calls.push('start')
+    return errors
+  }
+  const plans = { waiting: Array(waiting), start, stop: () => calls.push('stop') } as unknown as PlanRunner
+  return { client, plans, calls, backgroundClient: async () => client, signal: new AbortController().signal }
+}
+
+test(
+  'no move starts unless all of them fit the cluster, and a rejected move fails the request',
+  onTwoBrokers(async (it) => {
+    await it.fill('a', 'b')
+    await it.stopSecond()
+    const fitting = { topic: 'a', partition: 0, from: [1], to: [1], bytes: 0 }
+    for (const [second, state, error, calls] of [
+      [{ partition: 2 }, {}, /b-2 no longer exists/, []],
+      [{ from: [2] }, {}, /replicas of b-0 have changed/, []],
+      [{ partition: 1, from: [2] }, {}, /b-1 has no leader/, []],
+      [{ to: [2] }, {}, /broker 2 is not running/, []],
+      [{}, { waiting: 1 }, /being reassigned/, []],
+      [{}, { errors: [new Error('planted')] as Error[] }, /1 of 2 moves were rejected/, ['start']],
+    ] as const) {
+      const caller = callerOf(it, state)
+      const moves = [fitting, { ...fitting, topic: 'b', ...second }]
+      await assert.rejects(
+        startMoves(caller, { moves, bytesPerSecond: null, drain: [], isGradual: false, weakenedMax: 2 }),
+        error,
+      )
+      assert.deepEqual(caller.calls, calls)
+    }
+    await alterPartitionReassignments(
+      it.client,
+      ['a', 'b'].map((topic) => ({ topic, partition: 0, replicas: [2] })),
+    )
+    await assert.rejects(finishMoves(callerOf(it)), { status: 409 })
+    it.faults.once(AlterPartitionReassignments, async (_, send) => {
+      const response = await send()
+      setError(response.responses[1]!.partitions[0], 'POLICY_VIOLATION')
+      return response
+    })
+    await assert.rejects(cancelAll(callerOf(it)), /1 of 2 moves were not cancelled/)
+  }),
+)
+
+test(
+  'waiting moves are dropped only by a user whose permission the brokers confirm',
+  onTwoBrokers(async (it) => {
+    const caller = callerOf(it, { waiting: 1 })
+    await assert.rejects(finishMoves(caller), { status: 409 })
+    await cancelAll(caller)
+    it.faults.reject(ExplainAccess)
+    await assert.rejects(cancelAll(caller), /have not confirmed/)
+    await cancelAll(callerOf(it))
+    it.faults.clear()
+    await it.deny('alter cluster')
+    await assert.rejects(cancelAll(caller), /Not authorized/)
+    assert.deepEqual(caller.calls, ['stop'])
+  }),
+)
