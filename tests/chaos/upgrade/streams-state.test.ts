@@ -211,3 +211,45 @@ test('the sessions, timers, records and versions that 0.7.0 has stored give the 
   assert.equal(new Set(results.undisturbed.map((result) => JSON.parse(result)[0])).size, 5)
   assert.deepEqual(results.upgraded.sort(), results.undisturbed.sort())
 })
+
+test('0.7.0 stops before any record while sessions or timers are spilled, and runs again when they have finished', async () => {
+  using directory = new TempDirectory('streams-spills')
+  const args = ['--set', 'group.initial.rebalance.delay.ms=0']
+  await using broker = await BrokerProcess.start({ dataDir: directory.of('data'), args })
+  await using kafka = new (await libraryIn(REPOSITORY)).Kafka({ brokers: broker.bootstrap })
+  const release = await releaseRoot('0.7.0')
+  for (const [id, length] of Object.entries({ sessions: 40, timers: 10_010 })) {
+    let counted = 0
+    const count = (records: number): void => {
+      counted += records
+    }
+    const run = async (root: string, until: 'end' | 'caught-up') => {
+      const { formats, TypedTopic, Kafka, StreamsApp, session } = await libraryIn(root)
+      const app = new StreamsApp({ id })
+      const input = app.stream(new TypedTopic(id, { value: formats.text }), { time: Number })
+      if (id === 'timers')
+        input.process('it', { onRecord: (_, { timers }) => void timers.after('1h'), onTimer: () => count(1) })
+      else
+        input
+          .groupByKey()
+          .window(session(6, { grace: '1h' }))
+          .count('it')
+          .final()
+          .forEach(({ value }) => void count(value))
+      await using own = new Kafka({ brokers: broker.bootstrap })
+      await app.run({ kafka: own, stateDirectory: directory.of(id), until, warn() {} })
+    }
+    await (await kafka.admin()).createTopics([{ name: id, partitions: 1 }])
+    await (await kafka.producer()).sendBatch(
+      id,
+      Array.from({ length }, (_, n) => ({ key: 'a', value: `${10 * n}` })),
+    )
+    await run(REPOSITORY, 'caught-up')
+    await kafka.send(id, { key: 'a', value: '5' })
+    await assert.rejects(run(release, 'caught-up'), /unknown tag "spilled": a newer version of Ottla/)
+    await kafka.send(id, { key: 'a', value: `${120 * MINUTE_MS}` })
+    await run(REPOSITORY, 'caught-up')
+    await run(release, 'end')
+    assert.equal(counted, length + 2, id)
+  }
+})

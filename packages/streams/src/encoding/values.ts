@@ -12,6 +12,7 @@
  *     map, set   an array of entries or members
  *     object     the entries of an object that has a property named "$"
  *     bare       the entries of an object without a prototype, in which "constructor" is an ordinary name
+ *     spilled    the fields of a SpilledWatermark
  *
  * Instances of other classes are rejected, because they would lose their methods at the next restart.
  */
@@ -25,6 +26,20 @@ const DEPTH_MAX = 500
 const SCALAR_LENGTH = 8
 
 type Fields = Record<string, unknown>
+
+/**
+ * The stored watermark of an operator that has spilled entries in `section` of its store. Releases up to 0.7.0 would overlook those entries.
+ * They read the watermark before any record, and fail at its unknown tag.
+ */
+export class SpilledWatermark {
+  readonly timeMs: number
+  readonly section: string
+
+  constructor(timeMs: number, section: string) {
+    this.timeMs = timeMs
+    this.section = section
+  }
+}
 
 /** Throws TypeError for a value that cannot be restored. */
 export function encodeValue(value: unknown): string {
@@ -130,6 +145,7 @@ function tagged(value: unknown, depth: number): unknown {
   if (Array.isArray(value)) return Array.from(value, inner)
   if (isMap(value)) return { [TAG]: ['map', Array.from(value, inner)] }
   if (isSet(value)) return { [TAG]: ['set', Array.from(value, inner)] }
+  if (value instanceof SpilledWatermark) return { [TAG]: ['spilled', inner([value.timeMs, value.section])] }
   if (!isPlainObject(value)) throw unsupported(value)
   const entries = Object.entries(value).map(([name, one]) => [name, inner(one)])
   if (Object.getPrototypeOf(value) === null) return { [TAG]: ['bare', entries] }
@@ -162,5 +178,6 @@ function untagged(value: unknown): unknown {
   if (tag === 'set') return new Set(content)
   if (tag === 'object') return Object.fromEntries(content)
   if (tag === 'bare') return Object.setPrototypeOf(Object.fromEntries(content), null)
+  if (tag === 'spilled') return new SpilledWatermark(content[0], content[1])
   throw new TypeError(`A stored value has the unknown tag "${tag}": a newer version of Ottla may have written it`)
 }

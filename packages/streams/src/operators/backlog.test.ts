@@ -6,7 +6,7 @@ import { StreamsApp } from '../application.ts'
 import { MemoryCluster } from '../driver/memory-cluster.ts'
 import { collect } from '../dsl/selecting-aggregators.ts'
 import { session, sliding } from '../dsl/windows.ts'
-import { encodeValue, SHARED_LENGTH_MAX } from '../encoding/values.ts'
+import { encodeValue, SHARED_LENGTH_MAX, SpilledWatermark } from '../encoding/values.ts'
 import { LEFT, OUT, RIGHT, windowText } from '../testing/app-fixture.ts'
 import { LISTED_TIMERS_MAX } from './key-timers.ts'
 
@@ -18,11 +18,21 @@ async function restartAfterCommit(cluster: MemoryCluster): Promise<void> {
   await cluster.settle()
   cluster.close(cluster.tasks[0]!)
   for (const [, value] of entriesOf(cluster)) assert.ok(encodeValue(value).length < 2 * SHARED_LENGTH_MAX)
+  assertWatermarkShowsSpills(cluster)
+}
+
+function assertWatermarkShowsSpills(cluster: MemoryCluster): void {
+  const entries = new Map(entriesOf(cluster))
+  assert.equal(
+    entries.get('w') instanceof SpilledWatermark,
+    entries.keys().some((key) => /^[ot]/.test(key)),
+  )
 }
 
 async function finalOutput(cluster: MemoryCluster): Promise<string[]> {
   cluster.isBounded = true
   await cluster.settle()
+  assertWatermarkShowsSpills(cluster)
   return cluster.records(OUT.name).map(({ key, value }) => `${key}=${value}`)
 }
 

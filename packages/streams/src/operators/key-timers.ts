@@ -33,8 +33,10 @@ interface Key {
 export class StoredTimers {
   readonly schedule: Schedule
   readonly #store: Store
+  readonly #onSpill: (section: string) => void
 
-  constructor(store: Store) {
+  constructor(store: Store, onSpill: (section: string) => void) {
+    this.#onSpill = onSpill
     this.#store = store
     this.schedule = new Schedule(store, 's')
   }
@@ -53,7 +55,10 @@ export class StoredTimers {
     if (listed[index] === timeMs) return false
     this.schedule.add(timeMs, id)
     listed.splice(index, 0, timeMs)
-    if (listed.length > LISTED_TIMERS_MAX) this.#store.put(SPILLED + id + END + timeKey(listed.pop()!), 0)
+    if (listed.length > LISTED_TIMERS_MAX) {
+      this.#store.put(SPILLED + id + END + timeKey(listed.pop()!), 0)
+      this.#onSpill(SPILLED)
+    }
     return index < LISTED_TIMERS_MAX
   }
 

@@ -120,7 +120,9 @@ export class Process extends TimedOperator implements Receiver {
   readonly #attempts: Attempts
   /** Set if a call whose state cannot be stored goes to `failed()`. */
   readonly #checkedStore: StoreDefinition | null
-  readonly #storedTimers = new StoredTimers(this.store)
+  readonly #storedTimers = new StoredTimers(this.store, (section) => {
+    this.spilledSection = section
+  })
   readonly #timers = this.#storedTimers.schedule
   readonly #ttlMs: number
   readonly #expiries = new Schedule(this.store, 'x')

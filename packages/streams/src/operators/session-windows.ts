@@ -55,7 +55,8 @@ export class SessionWindows extends WindowOperator {
   constructor(scope: Scope, options: WindowOptions) {
     super(scope, options)
     this.store.onUndo?.(() => this.#gaps.clear())
-    scope.stage.flushes.push(() => {
+    // This runs before the watermark is saved, which records whether there are spilled sessions.
+    scope.stage.flushes.unshift(() => {
       for (const id of this.#unmeasured) {
         const open = this.store.get(OPEN + id) as OpenSessions | undefined
         if (open !== undefined && isTooLarge(open)) this.#spill(id, open)
@@ -109,6 +110,7 @@ export class SessionWindows extends WindowOperator {
     const others = sessions.toSorted((left, right) => left[1] - right[1])
     const last = others.pop()!
     this.#gaps.delete(id)
+    this.spilledSection = SPILLED
     for (const session of others) {
       const [start, end] = session
       this.store.put(spilledKey(id, { start, end }), session)

@@ -3,9 +3,10 @@
  * in slices. A commit between two slices is safe, because the remaining work is still in the store.
  *
  * The store key "w" holds the watermark minus the grace period, so that a deployment with a longer grace period does not reopen closed
- * windows.
+ * windows. It is a `SpilledWatermark` while the store has spilled sessions or timers.
  */
-import { PAGE_ENTRIES } from '../encoding/keys.ts'
+import { PAGE_ENTRIES, prefixRange } from '../encoding/keys.ts'
+import { SpilledWatermark } from '../encoding/values.ts'
 import type { Store } from '../topology.ts'
 import type { Item, Receiver } from './item.ts'
 import type { Scope } from './operator.ts'
@@ -30,9 +31,12 @@ export abstract class TimedOperator {
    * that a later run can continue.
    */
   protected watermarkMs: number
+  /** The section of the store that may have spilled entries. An operator sets it when it spills one. */
+  protected spilledSection: string | null
   readonly #graceMs: number
   readonly #rejectResult: Scope['rejectResult']
   #storedMs: number
+  #storedSection: string | null
   #inputMs = -Infinity
   /** The highest watermark of any record, which is that of the fastest input. */
   #newestMs = -Infinity
@@ -50,7 +54,11 @@ export abstract class TimedOperator {
     this.scope = scope
     this.name = name
     this.store = scope.store(name)
-    this.watermarkMs = ((this.store.get(WATERMARK_KEY) as number | undefined) ?? -Infinity) + graceMs
+    const stored = (this.store.get(WATERMARK_KEY) as number | SpilledWatermark | undefined) ?? -Infinity
+    const { timeMs, section } = typeof stored === 'number' ? { timeMs: stored, section: null } : stored
+    this.watermarkMs = timeMs + graceMs
+    this.spilledSection = section
+    this.#storedSection = section
     this.#storedMs = this.watermarkMs
     this.#restoredMs = this.watermarkMs
     scope.stage.flushes.push(() => this.#save())
@@ -172,8 +180,16 @@ export abstract class TimedOperator {
   }
 
   #save(): void {
-    if (this.watermarkMs === this.#storedMs) return
+    if (
+      this.spilledSection !== null &&
+      this.store.range({ ...prefixRange(this.spilledSection), limit: 1 }).length === 0
+    )
+      this.spilledSection = null
+    const section = this.spilledSection
+    if (this.watermarkMs === this.#storedMs && section === this.#storedSection) return
     this.#storedMs = this.watermarkMs
-    this.store.put(WATERMARK_KEY, this.watermarkMs - this.#graceMs)
+    this.#storedSection = section
+    const timeMs = this.watermarkMs - this.#graceMs
+    this.store.put(WATERMARK_KEY, section === null ? timeMs : new SpilledWatermark(timeMs, section))
   }
 }
