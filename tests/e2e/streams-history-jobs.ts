@@ -21,6 +21,8 @@ const START_MS = Date.UTC(2013, 0, 1)
 const HOURS = 600
 const AIRPORTS = ['EWR', 'JFK', 'LGA']
 export const PARTITIONS = 2
+/** The result of a record that has found a later change of its row. Each must be counted as `replaced-row`. */
+export const NEWER = 'newer'
 
 interface Flight {
   readonly id: number
@@ -29,7 +31,7 @@ interface Flight {
   readonly plane: string | null
   readonly delay: number | null
 }
-type Weather = Pick<Flight, 'id' | 'ms' | 'airport'>
+type Weather = Pick<Flight, 'id' | 'ms' | 'airport'> & { readonly isFirst: boolean }
 type Plane = { readonly plane: string; readonly seats: number; readonly airport: string }
 
 export interface Files {
@@ -62,7 +64,9 @@ export function filesOf(random: Random): Files {
     unsorted: flights
       .toSorted((a, b) => a.airport.localeCompare(b.airport))
       .map((flight, line) => ({ ...flight, line })),
-    weather: readings.filter(() => random.below(10) > 0).map((reading, id) => ({ ...reading, id })),
+    weather: readings
+      .filter(() => random.below(10) > 0)
+      .map((reading, id, all) => ({ ...reading, id, isFirst: all[id - 1]?.airport !== reading.airport })),
     planes: Array.from({ length: 40 }, (_, n) => ({
       plane: `N${n}`,
       seats: 50 + random.below(200),
@@ -86,6 +90,7 @@ export function topicsOf({
       planes: skewed(planes),
       weather: skewed(weather),
       'planes-by-plane': planes.map((value) => ({ value, key: value.plane })),
+      'weather-in-order': weather.toSorted((a, b) => a.ms - b.ms).map((value) => ({ value, key: value.airport })),
       'weather-by-airport': weather.map((value) => ({ value, key: value.airport })),
     },
     streams: {
@@ -102,8 +107,9 @@ export function inputsOf(app: StreamsApp, prefix: string) {
   const time = ({ ms }: { ms: number }): number => ms
   return {
     flights: (name = 'flights') => app.stream(topic<Flight>(name), { time }),
-    readings: () => app.stream(topic<Weather>('weather'), { time }).keyBy(({ airport }) => airport),
+    readings: (name = 'weather') => app.stream(topic<Weather>(name), { time }).keyBy(({ airport }) => airport),
     keyedWeather: () => app.table('weather', topic<Weather>('weather-by-airport'), { time, history: '30d' }),
+    latestWeather: () => app.table('weather', topic<Weather>('weather-in-order'), { time }),
     planes: () =>
       app
         .stream(topic<Plane>('planes'))
@@ -121,6 +127,8 @@ export interface Job {
   readonly dropped?: Readonly<Record<string, string>>
   /** Whether rows may be missing, if they are counted as `unread-row`. */
   readonly mayMiss?: true
+  /** Whether the table can trail the stream, so that rows may be outdated if changes are counted as `late-row`. */
+  readonly mayTrail?: true
   /** Whether only the last result of each key counts. */
   readonly isTable?: true
 }
@@ -134,6 +142,12 @@ const WITHOUT_PLANE = { skipped: 'select count(*) from flights where plane is nu
 const SEATS = 'select id, seats from flights left join planes using (plane)'
 const INNER_SEATS = { query: `${SEATS} where seats is not null`, dropped: WITHOUT_PLANE, mayMiss: true } as const
 const AS_OF = 'select f.id, w.id from flights f asof left join weather w on f.airport = w.airport and f.ms >= w.ms'
+const idsOrNewer = {
+  combine: (flight: Flight, weather: Weather) =>
+    weather.ms > flight.ms && !weather.isFirst ? [NEWER] : [flight.id, weather.id],
+}
+const AS_OF_OR_FIRST = `select f.id, w.id from flights f asof join (select *, if(isFirst, 0, ms) as since from weather) w
+  on f.airport = w.airport and f.ms >= w.since`
 const SESSIONS = `(select *, sum(is_new) over (partition by airport order by ms, id) as run from
   (select *, ifnull(ms - lag(ms) over (partition by airport order by ms, id) > ${HOUR_MS}, true)::int as is_new from flights))`
 const JUDGED = `(select *, ms // ${HOUR_MS} < max(ms) over (order by line) // ${HOUR_MS} as is_late from unsorted)`
@@ -192,6 +206,24 @@ export const JOBS: Readonly<Record<string, Job>> = {
   'keyless table loaded first': {
     define: ({ flights, planes }) => flights().leftJoin('seats', planes(), { ...onPlane, loadTableFirst: true }),
     query: SEATS,
+  },
+  'changing table by key': {
+    define: ({ flights, latestWeather }) => flights('flights-by-airport').join('at', latestWeather(), idsOrNewer),
+    query: AS_OF_OR_FIRST,
+    mayMiss: true,
+  },
+  'changing table with on': {
+    define: ({ flights, latestWeather }) => flights().join('at', latestWeather(), { ...onAirport, ...idsOrNewer }),
+    query: AS_OF_OR_FIRST,
+  },
+  'changing table after a repartition': {
+    define: ({ flights, readings }) =>
+      flights()
+        .keyBy(({ airport }) => airport)
+        .join('at', readings('weather-in-order').toTable('weather'), idsOrNewer),
+    query: AS_OF_OR_FIRST,
+    mayMiss: true,
+    mayTrail: true,
   },
   'global table': {
     define: ({ flights, globalPlanes }) => flights().leftJoin('seats', globalPlanes(), onPlane),

@@ -14,7 +14,7 @@ import { StreamsApp, type StreamsMetrics } from '@ottla/streams'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 import { waitUntil } from '../support/wait-until.ts'
-import { type Files, filesOf, inputsOf, JOBS, type Job, PARTITIONS, topicsOf } from './streams-history-jobs.ts'
+import { type Files, filesOf, inputsOf, JOBS, type Job, NEWER, PARTITIONS, topicsOf } from './streams-history-jobs.ts'
 
 const [FROM_SEED = 0, TO_SEED = 1] = process.env.STREAMS_SEEDS?.split('-').map(Number) ?? []
 const SETTINGS = [
@@ -170,10 +170,15 @@ class Trial {
 }
 
 function compare(actual: Outcome, { expected, job, mode }: { expected: Outcome; job: Job; mode: string }): void {
-  const { 'unread-row': reported = 0, ...dropped } = actual.dropped
+  const { 'unread-row': reported = 0, 'replaced-row': newer = 0, 'late-row': late = 0, ...dropped } = actual.dropped
   assert.deepEqual(dropped, expected.dropped)
-  const present = new Set(actual.rows)
-  const missing = expected.rows.filter((row) => !present.has(row)).length
+  assert.equal(newer, actual.rows.filter((row) => row === NEWER).length, 'Each newer row must be reported')
+  if (!job.mayTrail) assert.equal(late, 0)
+  const [present, right] = [new Set(actual.rows), new Set([...expected.rows, NEWER])]
+  // A restart forgets the lookups by which late rows are counted.
+  const mayBeOutdated = job.mayTrail && (late > 0 || mode !== 'backfill')
+  const outdated = mayBeOutdated ? actual.rows.filter((row) => !right.has(row)).length : 0
+  const missing = expected.rows.filter((row) => !present.has(row)).length - newer - outdated
   const text = `${missing} of ${expected.rows.length} rows are missing or wrong, and ${reported} are reported`
   // A restart counts the misses that it can no longer check.
   if (job.mayMiss) assert.ok(mode === 'backfill' ? reported === missing : reported >= missing, text)

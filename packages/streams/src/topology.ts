@@ -218,8 +218,8 @@ export type TaskEvent =
   | { readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed' | 'stalled'; readonly source: string }
   | { readonly type: 'mispartitioned'; readonly source: string; readonly message: string }
 
-/** Why a join with a table may have missed a row: it was in the backlog, it had expired, or it arrived after the record. */
-export type MissType = 'unread-row' | 'past-history' | 'late-row'
+/** Why a join with a table may have missed a row: it was in the backlog, it had expired, it arrived after the record, or it was replaced. */
+export type MissType = 'unread-row' | 'past-history' | 'late-row' | 'replaced-row'
 
 /** `no-later-records` is reported repeatedly while an operator waits for any record, and `awaits-table` once for a long wait. */
 export type TaskReport =

@@ -22,6 +22,8 @@ export interface TableFlow extends Partitioned {
   readonly store: string
   readonly view: View
   readonly isVersioned: boolean
+  /** Whether it aggregates another table. */
+  readonly isRegrouped: boolean
   /** Infinity if rows do not expire. */
   readonly ttlMs: number
 }
@@ -47,7 +49,7 @@ export function tabled(
     dropsLate: true,
     create: (scope, next) => watched(scope, name, new VersionedTable(scope, { name, historyMs, next })),
   })
-  return { ...changes, store: name, view: (stored) => stored, isVersioned: true, ttlMs }
+  return { ...changes, store: name, view: (stored) => stored, isVersioned: true, isRegrouped: false, ttlMs }
 }
 
 export function materialized(flow: Partitioned, store: StoreDefinition, ttlMs = Infinity): TableFlow {
@@ -65,7 +67,7 @@ export function materialized(flow: Partitioned, store: StoreDefinition, ttlMs = 
         tombstones: next,
       }),
   })
-  return { ...changes, store: name, view: (stored) => stored, isVersioned: false, ttlMs }
+  return { ...changes, store: name, view: (stored) => stored, isVersioned: false, isRegrouped: false, ttlMs }
 }
 
 /** With `by`, the record's own key travels in the value, and is restored afterwards. */
@@ -144,6 +146,7 @@ export function aggregated(
     store: name,
     view: (stored) => (stored === null ? null : fold.result(stored)),
     isVersioned: false,
+    isRegrouped: isOfTable,
     ttlMs,
   }
 }

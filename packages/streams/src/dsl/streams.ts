@@ -103,8 +103,8 @@ export interface JoinOptions<K, Left, Right, Result> {
 export interface TableJoinOptions<K, Left, Right, Result> extends JoinOptions<K, Left, Right, Result> {
   /**
    * With true, each record waits until the table has read all that was written before, so it also finds rows with a later event time. By
-   * default, both are read in the order of event time, and a record whose row was still unread is counted as `unread-row`. False turns off
-   * that count, and all waits for the table. A table with `history` always gives the row of the record's time.
+   * default, a record that misses the row of its time is counted in `dropped`. False turns off that count, and all waits for the table.
+   * A table with `history` always gives the row of the record's time.
    */
   readonly loadTableFirst?: boolean
 }

@@ -102,7 +102,9 @@ class ExpiringRows extends TimedOperator implements Receiver {
   #delete(id: string, [, timestampMs]: Row): void {
     const { tombstones, ttlMs } = this.#options
     this.store.delete(ROWS + id)
-    tombstones.push(this.scope.result(keyOf(id), null, Math.max(timestampMs + ttlMs, this.#forwardedMs)))
+    const key = keyOf(id)
+    this.scope.replacedRows.get(this.name)?.noteDeleted({ key, timestampMs: timestampMs + ttlMs })
+    tombstones.push(this.scope.result(key, null, Math.max(timestampMs + ttlMs, this.#forwardedMs)))
   }
 
   protected forward(_timeMs: number, idleAsOfMs: number | null): void {

@@ -7,6 +7,7 @@ import { Epoch, type Stage } from './barriers.ts'
 import type { CombinedTime, InputTime } from './combined-time.ts'
 import { type Origin, ProcessingError } from './errors.ts'
 import type { Item, Receiver } from './item.ts'
+import type { ReplacedRows } from './replaced-rows.ts'
 import { StoredTimes } from './stored-times.ts'
 
 export const NO_HEADERS: readonly RecordHeader[] = []
@@ -114,6 +115,8 @@ export class Scope {
   readonly joinedTimes = new Map<string, InputTime[]>()
   /** See late-rows.ts. By store. */
   readonly tableWatchers = new Map<string, Receiver[]>()
+  /** The tables whose joins count replaced rows, by store. The joins are created first, and add them. */
+  readonly replacedRows = new Map<string, ReplacedRows>()
   /** The versioned tables, by store. */
   readonly versions = new Map<string, Versions>()
   /** Whether one of these inputs has unprocessed records, or may have some. The task sets it. */

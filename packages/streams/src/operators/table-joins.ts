@@ -21,7 +21,7 @@ import type { Store } from '../topology.ts'
 import type { InputTime } from './combined-time.ts'
 import type { Item, Receiver } from './item.ts'
 import { changed, mergeInputs, relay, type Scope } from './operator.ts'
-import { derived, type TableLookup } from './tables.ts'
+import { derived, type Row, type TableLookup } from './tables.ts'
 
 export type JoinKind = 'inner' | 'left' | 'outer'
 
@@ -30,6 +30,9 @@ export interface JoinOptions {
   combine(left: unknown, right: unknown, key: unknown): unknown
   readonly next: Receiver
 }
+
+/** Receives each record with a key, whether it has found a row, and the latest stored row of that key. */
+export type MissCounter = (item: Item, hasRow: boolean, stored: Row | undefined) => void
 
 type Subscription = [leftKey: unknown, isActive: boolean]
 type Response = [foreignKey: unknown, rightValue: unknown]
@@ -40,13 +43,14 @@ const SUBSCRIPTIONS = 'v'
 /** Joins a stream with a table. Only stream records trigger results, and only the stream's event time is forwarded. */
 export function streamTableJoin(
   table: TableLookup,
-  options: JoinOptions & { skip(): void; count(item: Item, hasRow: boolean): void },
+  options: JoinOptions & { skip(): void; count: MissCounter },
 ): Receiver {
   const { kind, combine, next } = options
   return relay(next, (item) => {
     if (item.key === null && kind === 'inner') return options.skip()
-    const row = item.key === null ? null : table.valueAt(item.key, item.timestampMs)
-    if (item.key !== null) options.count(item, row !== null)
+    const stored = item.key === null ? undefined : table.storedRow(item.key)
+    const row = table.valueFor(item, stored)
+    if (item.key !== null) options.count(item, row !== null, stored)
     if (row !== null || kind === 'left') next.push(changed(item, item.key, combine(item.value, row, item.key)))
   })
 }

@@ -6,6 +6,7 @@
  *     "h" key id END time     versioned tables: an earlier value or null, in an array
  *     "x" time key id         versioned tables: the expiry schedule, in which each version expires the earlier versions
  *     "e"                     versioned tables: `expiredBeforeMs`
+ *     "d"                     replaced-rows.ts
  */
 import { END, keyId, scan, timeKey } from '../encoding/keys.ts'
 import { copyValue } from '../encoding/values.ts'
@@ -25,6 +26,7 @@ const ROUNDING_SHARE_MAX = 1e-6
 /**
  * In an aggregation, the value is the accumulator. In a versioned table, it is null if the latest version is a tombstone. The
  * aggregation of a table also counts the rows of a group. That count is only a hint, because earlier releases do not maintain it.
+ * In other tables, replaced-rows.ts uses that place.
  */
 export type Row = [value: unknown, timestampMs: number, memberCount?: number]
 
@@ -45,36 +47,41 @@ export class TableLookup {
     this.#isVersioned = table.isVersioned
   }
 
+  storedRow(key: unknown): Row | undefined {
+    return this.#store.get(ROWS + keyId(key)) as Row | undefined
+  }
+
   /** Returns the latest row for the key. Its value is null if the row is absent. */
   latest(key: unknown): Row {
-    const row = this.#store.get(ROWS + keyId(key)) as Row | undefined
+    const row = this.storedRow(key)
     return row === undefined ? [null, -Infinity] : [this.#view(row[0], key), row[1]]
   }
 
-  /** The value that was valid at a time if the table is versioned, and otherwise the latest value. */
-  valueAt(key: unknown, timeMs: number): unknown {
-    const id = keyId(key)
-    let row = this.#store.get(ROWS + id) as readonly unknown[] | undefined
+  /** The value of the record's time if the table is versioned, and otherwise the latest value. `row` is the stored row of its key. */
+  valueFor({ key, timestampMs }: Item, row: Row | undefined): unknown {
     // The table's own event time may be behind that of the stream.
-    if (row !== undefined && timeMs >= (row as Row)[1] + this.#ttlMs) return null
-    if (row !== undefined && this.#isVersioned && (row as Row)[1] > timeMs) {
-      const from = HISTORY + id + END
-      const [version] = this.#store.range({ from, to: from + timeKey(timeMs + 1), limit: 1, isReverse: true })
-      row = version?.[1] as [unknown] | undefined
-    }
-    return row === undefined ? null : this.#view(row[0], key)
+    if (row === undefined || timestampMs >= row[1] + this.#ttlMs) return null
+    if (!this.#isVersioned || row[1] <= timestampMs) return this.#view(row[0], key)
+    const from = HISTORY + keyId(key) + END
+    const [version] = this.#store.range({ from, to: from + timeKey(timestampMs + 1), limit: 1, isReverse: true })
+    return version === undefined ? null : this.#view((version[1] as [unknown])[0], key)
   }
 }
 
 /** Applies changes to a store and forwards them. A tombstone for an absent key changes nothing, and is dropped. */
 export function materializing(scope: Scope, { name, next }: { name: string; next: Receiver }): Receiver {
   const store = scope.store(name)
+  const replacedRows = scope.replacedRows.get(name)
   return relay(next, (item) => {
     if (item.key === null) return scope.skip(name)
     const key = ROWS + keyId(item.key)
-    if (item.value !== null) store.put(key, [item.value, item.timestampMs])
+    if (item.value !== null)
+      store.put(key, replacedRows?.rowAfter(store.get(key) as Row | undefined, item) ?? [item.value, item.timestampMs])
     else if (store.get(key) === undefined) return
-    else store.delete(key)
+    else {
+      store.delete(key)
+      replacedRows?.noteDeleted(item)
+    }
     next.push(item)
   })
 }
@@ -159,15 +166,17 @@ export function aggregating(
   { name, fold, isOfTable, next }: { name: string; fold: Fold; isOfTable: boolean; next: Receiver },
 ): Receiver {
   const store = scope.store(name)
+  const replacedRows = isOfTable ? undefined : scope.replacedRows.get(name)
   return relay(next, (item) => {
     if (item.key === null) return scope.skip(name)
     const key = ROWS + keyId(item.key)
     const timeMs = scope.trustedTimeOf(item)
-    const row: Row =
-      (store.get(key) as Row | undefined) ?? (isOfTable ? [fold.start(), timeMs, 0] : [fold.start(), timeMs])
+    const stored = store.get(key) as Row | undefined
+    const row: Row = stored ?? (isOfTable ? [fold.start(), timeMs, 0] : [fold.start(), timeMs])
     if (isOfTable) applyChange(fold, row, item)
     else row[0] = fold.add(row[0], item.value, item.timestampMs)
     if (timeMs > row[1]) row[1] = timeMs
+    if (replacedRows !== undefined) row[2] = stored === undefined ? replacedRows.newRowFromMs(item) : row[1]
     store.put(key, row)
     if (next !== NOWHERE) next.push(derived(item, fold.result(row[0]), row[1]))
   })

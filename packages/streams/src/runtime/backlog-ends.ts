@@ -23,7 +23,6 @@ interface BacklogHost {
 }
 
 interface Request {
-  readonly partition: number
   offset: number
 }
 
@@ -32,8 +31,8 @@ export class BacklogEnds {
   readonly #host: BacklogHost
   readonly #coordinator: Coordinator
   readonly #closing = new AbortController()
-  /** The topics that have a search in progress, with the requests that came too late for it. They share the next one. */
-  readonly #requests = new Map<string, Request[]>()
+  /** The topics that have a search in progress, with the requests that came too late for it, by partition. They share the next one. */
+  readonly #requests = new Map<string, Map<number, Request>>()
   /** The last result for each topic, which holds while its source topics have the same ends. */
   readonly #known = new Map<string, { readonly sourceEnds: Offsets; readonly ends: Offsets }>()
 
@@ -46,9 +45,9 @@ export class BacklogEnds {
   /** See `TaskContext.backlogEndOf`. */
   request(topic: string, partition: number): BacklogEnd {
     const { signal } = this.#closing
-    const request = { partition, offset: Infinity }
     const isSearching = this.#requests.has(topic)
-    getOrInsert(this.#requests, topic, () => []).push(request)
+    const queue = getOrInsert(this.#requests, topic, () => new Map<number, Request>())
+    const request = getOrInsert(queue, partition, () => ({ offset: Infinity }))
     if (!isSearching) this.#serve(topic).catch((error: unknown) => signal.aborted || this.#host.fail(error))
     return request
   }
@@ -59,11 +58,11 @@ export class BacklogEnds {
 
   async #serve(topic: string): Promise<void> {
     const queue = this.#requests.get(topic)!
-    while (queue.length > 0) {
-      const requests = queue.splice(0)
-      const partitions = [...new Set(requests.map(({ partition }) => partition))]
-      const ends = await this.#endsOf(topic, partitions)
-      for (const request of requests) request.offset = ends.get(partitionKey({ topic, partition: request.partition }))!
+    while (queue.size > 0) {
+      const requests = new Map(queue)
+      queue.clear()
+      const ends = await this.#endsOf(topic, [...requests.keys()])
+      for (const [partition, request] of requests) request.offset = ends.get(partitionKey({ topic, partition }))!
       this.#host.wake()
     }
     this.#requests.delete(topic)

@@ -14,7 +14,7 @@ export interface Dropped {
 }
 
 export function isMiss(type: string): type is MissType {
-  return type === 'unread-row' || type === 'past-history' || type === 'late-row'
+  return type === 'unread-row' || type === 'past-history' || type === 'late-row' || type === 'replaced-row'
 }
 
 const UNITS = [
@@ -45,6 +45,11 @@ export function describeDropped({ type, source, count, behindMsMax, advice }: Dr
       return (
         `${counted('change')} reached the table of "${source}" after a later record of the same key was joined, perhaps with an outdated row or none. ` +
         'To wait for all changes that were written before a record, give the table a history, and set loadTableFirst: true on the join'
+      )
+    case 'replaced-row':
+      return (
+        `${records} may have found the wrong row or none at "${source}", because the table had replaced or deleted the row of that event time. ` +
+        'To join that row, give the table a history. If you want the row that has arrived last, set loadTableFirst: true on the join'
       )
     case 'past-history':
       return `${records} found no row at "${source}", and ${were} older than the history of the table. Raise its option history, or give it a time function if its rows were written after they became valid`

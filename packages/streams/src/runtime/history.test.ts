@@ -73,31 +73,57 @@ test('a slow source of a history delays only the records that are not live, and 
     )
   }))
 
-test('an old record does not delay a live one while the source of an unchanged history is slow', (t) =>
-  RuntimeFixture.run(async (fixture) => {
-    const { time } = fixture.broker
-    await createTopics(fixture.client, [{ name: RATES.name, partitions: 1 }])
-    const app = new StreamsApp({ id: 'app' })
-    const rates = app
-      .stream(RATES)
-      .filter(() => time.sleep(3000).then(() => false))
-      .keyBy(() => 'a')
-      .toTable('rates', { history: '1d' })
-    const joined: string[] = []
-    app
-      .stream(WORDS)
-      .leftJoin('rated', rates, { combine: String })
-      .forEach((text) => void joined.push(text))
-    await using _running = await app.start(fixture.options())
-    await using producer = new Producer(fixture.client)
-    await time.sleep(1000)
-    await producer.send(RATES.name, { value: 'no rate' })
-    await producer.send(WORDS.name, { key: 'a', value: 'old', timestampMs: 1 })
-    await producer.send(WORDS.name, { key: 'a', value: 'live' })
-    await time.sleep(1000)
-    t.todo('An old record delays the live records behind it in a join with a history')
-    assert.ok(joined.includes('live'))
-  }))
+/** The source of a history takes three seconds for each rate. A rate, an old word and a live word are written together. */
+const SLOW_SOURCE = {
+  'waits for an unprocessed rate, which is its row': {
+    rateCount: 1,
+    options: {},
+    joined: 'old+second live+second',
+    waits: true,
+  },
+  'does not wait if the source has processed its rates': {
+    rateCount: 0,
+    options: {},
+    joined: 'old+first live+first',
+    waits: false,
+  },
+  'does not wait with loadTableFirst: false, and gets an outdated row': {
+    rateCount: 1,
+    options: { loadTableFirst: false },
+    joined: 'old+first live+first',
+    waits: false,
+  },
+}
+
+for (const [rule, { rateCount, options, ...expected }] of Object.entries(SLOW_SOURCE))
+  test(`an old record before a live one ${rule}`, () =>
+    RuntimeFixture.run(async (fixture) => {
+      const { time } = fixture.broker
+      await createTopics(fixture.client, [{ name: RATES.name, partitions: 1 }])
+      const app = new StreamsApp({ id: 'app' })
+      const rates = app
+        .stream(RATES)
+        .forEach(async () => void (await time.sleep(3000)))
+        .keyBy(() => 'a')
+        .toTable('rates', { history: '1d' })
+      const joined: string[] = []
+      app
+        .stream(WORDS)
+        .leftJoin('rated', rates, { ...options, combine: pair })
+        .forEach((text) => void joined.push(text))
+      await using running = await app.start(fixture.options())
+      await using producer = new Producer(fixture.client)
+      await producer.send(RATES.name, { value: 'first', timestampMs: 1 })
+      await time.sleep(5000)
+      if (rateCount > 0) await producer.send(RATES.name, { value: 'second', timestampMs: 2 })
+      await producer.send(WORDS.name, { key: 'a', value: 'old', timestampMs: 3 })
+      await producer.send(WORDS.name, { key: 'a', value: 'live' })
+      await time.sleep(50)
+      const waits = joined.length < 2
+      await time.sleep(4000)
+      assert.deepEqual({ joined: joined.join(' '), waits }, expected)
+      assert.equal(running.metrics().dropped.length, waits ? 0 : rateCount)
+    }))
 
 test('a batch job ends with the totals of what it has dropped, and its remedies keep all records', () =>
   RuntimeFixture.run(async (fixture) => {

@@ -147,7 +147,8 @@ export interface StreamsMetrics {
   /**
    * Records that need attention, by operator or topic. The types are `late`, `undecodable`, `skipped`, `failed`, `future` (the event time was
    * ignored), `past-retention` (a result that its topic may delete at once), `unread-row` (a join's table had not read the row yet),
-   * `past-history` (it no longer had the row) and `late-row` (a change that arrived after its record). The counts include work that was rolled back.
+   * `past-history` (it no longer had the row), `replaced-row` (it had replaced or deleted the row) and `late-row` (a change that arrived
+   * after its record). The counts include work that was rolled back.
    */
   readonly dropped: readonly { readonly type: string; readonly source: string; readonly count: number }[]
   readonly tasks: readonly TaskMetrics[]

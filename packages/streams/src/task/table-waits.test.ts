@@ -43,10 +43,42 @@ const CASES: Record<string, Case> = {
     input: REPLAY,
     output: AS_OF,
   },
-  'a repartitioned stream waits for its table at the start': {
+  'a repartitioned stream waits for its table at the start, and counts the newer rows': {
     define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), withOn),
     input: REPLAY,
     output: LATEST,
+    missedCount: 4,
+  },
+  'the first row of a key also applies to earlier records': {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), withOn),
+    input: { l: 'a1 d2', r: 'a5 d6' },
+    output: 'a1+a5 d2+d6',
+  },
+  'a record that is out of order counts its newer row by key too': {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), byKey),
+    input: { l: 'a30 a20 a10', r: 'a5 a20' },
+    output: 'a10+a20 a20+a20 a30+a20',
+    missedCount: 1,
+  },
+  'an aggregate that includes a later record is counted': {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.stream(RIGHT).groupByKey().count('t').map(String), withOn),
+    input: { l: 'd1 a10 a30', r: 'a5 a20 d40' },
+    output: 'a10+2 a30+2 d1+1',
+    missedCount: 1,
+  },
+  'a row that has expired after the time of its record is counted': {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT, { ttl: 100 }), withOn),
+    input: { l: 'a10 a105', r: 'a5 b500 c500 d500' },
+    output: 'a10+null a105+null',
+    missedCount: 1,
+  },
+  'a stream that joins its own aggregate counts nothing': {
+    define(app) {
+      const stream = app.stream(LEFT)
+      return stream.join('j', stream.groupByKey().count('t').map(String), byKey)
+    },
+    input: { l: 'a30 a10' },
+    output: 'a10+2 a30+1',
   },
   'a backlog waits for a history behind two repartitions': {
     define: (app) =>
@@ -229,6 +261,15 @@ test('a missed row is counted if it is deleted later, or comes from the topic of
     await cluster.settle()
     assert.deepEqual([cluster.records(OUT.name).length, cluster.missedCount], [0, 1])
   }
+})
+
+test('a change that is out of order in the backlog of a table is counted', async () => {
+  const cluster = clusterOf({
+    define: (app) => app.stream(LEFT).join('j', app.table('t', RIGHT), byKey),
+    input: { l: 'a30', r: 'a1 a90 a20' },
+  })
+  await cluster.settle()
+  assert.deepEqual([String(cluster.records(OUT.name)[0]!.value), cluster.missedCount], ['a30+a1', 1])
 })
 
 test('a record whose version has expired is counted, also after a restart', async () => {
