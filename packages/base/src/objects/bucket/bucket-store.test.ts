@@ -241,3 +241,26 @@ test('a call that has ended is forgotten by its store and by its caller’s sign
   await store.delete(['a'])
   assert.deepEqual([getEventListeners(signal, 'abort'), signals.map(({ aborted }) => aborted)], [[], [false, true]])
 })
+
+test('a store touches only valid keys below its prefix, and reports each failure of its service', async () => {
+  const { api, store } = storeOf({ listPage: failing('denied'), removeUploads: failing('denied') })
+  await assert.rejects(store.probe(), { failure: 'denied' })
+  await assert.rejects(store.removeUploads({ beganBeforeMs: 0 }), { failure: 'denied' })
+  const touched: string[] = []
+  const deny = (...keys: string[]): Promise<never> => {
+    touched.push(...keys)
+    return failing('denied')()
+  }
+  api.putWhole = ({ key }) => deny(key)
+  api.read = (key) => deny(key)
+  api.delete = (keys) => deny(...keys)
+  for (const [key, error] of [
+    ['a', { failure: 'denied' }],
+    ['../a', { name: 'AssertionError' }],
+  ] as const) {
+    await assert.rejects(store.put(key, SMALL), error)
+    await assert.rejects(store.get(key, RANGE), error)
+    await assert.rejects(store.delete(['b', key]), error)
+  }
+  assert.deepEqual(touched, ['p/a', 'p/a', 'p/b', 'p/a'])
+})
