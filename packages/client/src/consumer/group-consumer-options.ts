@@ -56,7 +56,7 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
    */
   readonly autoCommit?: { readonly everyMs: number } | false
   /**
-   * Called before any records from the newly assigned partitions are delivered. Also called, after `onRevoked`, before the member repeats
+   * Called before any records from the newly assigned partitions are delivered. May also be called, after `onRevoked`, before the member repeats
    * abandoned work in a partition that it keeps.
    */
   readonly onAssigned?: (partitions: readonly GroupPartition[]) => void | Promise<void>

@@ -1,4 +1,4 @@
-/** Tests that work does not count once the application has seen that its session may have expired, unless it commits the work. */
+/** Tests that work does not count once the application may have been asked to stop, unless it commits the work. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { eachSeed, IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
@@ -6,7 +6,7 @@ import { LeaseModel, PATTERNS } from '../testing/lease-model.ts'
 import { type Application, runApplication } from '../testing/queue-fixture.ts'
 import type { HandlerContext } from './group/handler-call.ts'
 import type { GroupConsumer } from './group-consumer.ts'
-import type { GroupConsumerOptions } from './group-consumer-options.ts'
+import type { GroupConsumerOptions, SeekTarget } from './group-consumer-options.ts'
 
 const QUICK_PATTERNS = ['concurrent keys return', 'forEachBatch returns', 'records breaks, and reads again']
 
@@ -142,58 +142,94 @@ for (const way of ['a loop', 'a handler', 'concurrent handlers']) {
   }
 }
 
-for (const [what, expected] of [
-  ['seeks to the end', '0,1,2,3'],
-  ['has sought back for a backfill', '0,1,2,3'],
-  ['seeks to the end until it has stored an offset', '0,1,2,3'],
-  ['commits now and then', '0,1,2,2,3'],
-  ['commits now and then, and discards in onRevoked', '0,1,2,1,2,3'],
-  ['always seeks to the beginning', '0,1,2,3'],
-  ['always seeks to 0', '0,1,2,2,3'],
-  ['returns early', '0,1,2,3'],
-  ['has resumed one partition', '0,1,2,2,3'],
-  ['seeks once it has stored an offset', '0,1,2,3'],
-  ['stores its offset and throws', '0,1,2,3'],
+/** What `onAssigned` seeks to, given the offset that the application has stored with its results. */
+const STARTS = {
+  nothing: () => undefined,
+  'the end': () => 'end',
+  'the beginning': () => 'beginning',
+  'offset 0': () => 0,
+  'its row': (row) => row,
+  'its row or 0': (row) => row ?? 0,
+  'its row or the beginning': (row) => row ?? 'beginning',
+  'its row or the end': (row) => row ?? 'end',
+} satisfies Record<string, (row: number | undefined) => SeekTarget | undefined>
+
+interface Stop {
+  readonly start: keyof typeof STARTS
+  readonly conduct: 'finishes' | 'returns' | 'throws' | 'stores and throws'
+  /** Whether `onAssigned` discards the results. */
+  readonly resets?: boolean
+  readonly options?: Partial<GroupConsumerOptions>
+}
+
+/** Stops `forEach` during the third of four records, and calls it again. Returns the offsets of the results. */
+async function resultsAfter({ open, time }: Application, stop: Stop & { topic: string }): Promise<string> {
+  const { topic, start, conduct, resets, options } = stop
+  await using kafka = open()
+  await (await kafka.admin()).createTopics([{ name: topic }])
+  const results: number[] = []
+  const consumer: GroupConsumer = await kafka.consumer({
+    group: topic,
+    topics: [topic],
+    autoCommit: false,
+    fetchWaitMs: 4000,
+    async onAssigned(some) {
+      if (resets) results.length = 0
+      const to = STARTS[start](results.length || undefined)
+      if (to !== undefined) await consumer.seek(to, some)
+    },
+    ...options,
+  })
+  await consumer.ready()
+  // A partition that was resumed alone must stay so.
+  consumer.pause()
+  consumer.resume(consumer.assignment)
+  await (await kafka.producer()).sendBatch(topic, Array(4).fill({ value: 'v' }))
+  const stopping = new AbortController()
+  const handle = async ({ offset }: { offset: number }, { signal }: HandlerContext): Promise<void> => {
+    signal.throwIfAborted()
+    if (conduct.startsWith('stores')) results.push(offset)
+    if (offset === 2 && !stopping.signal.aborted) {
+      stopping.abort()
+      await time.sleep(1000, conduct.endsWith('throws') ? { signal } : {})
+    }
+    if (conduct.endsWith('returns') && signal.aborted) return
+    if (!conduct.startsWith('stores')) results.push(offset)
+    if (offset === 3) void consumer.leave()
+  }
+  await assert.rejects(consumer.forEach(handle, { signal: stopping.signal }))
+  await consumer.forEach(handle)
+  return `${results}`
+}
+
+const ALL_STARTS = Object.keys(STARTS) as Stop['start'][]
+const ROWS = ['its row or 0', 'its row or the beginning'] as const
+const AUTO = { autoCommit: { everyMs: 1e6 } }
+
+for (const [starts, stop, expected] of [
+  [ALL_STARTS, { conduct: 'finishes' }, 'right'],
+  [ALL_STARTS, { conduct: 'throws' }, 'right'],
+  [['nothing', 'offset 0'], { conduct: 'finishes', resets: true }, 'right'],
+  [['nothing', 'offset 0'], { conduct: 'throws', resets: true, options: AUTO }, 'right'],
+  [['nothing', 'the end', 'its row'], { conduct: 'returns', options: AUTO }, 'right'],
+  [['its row', 'offset 0'], { conduct: 'finishes', options: AUTO }, 'right'],
+  [ROWS, { conduct: 'returns', options: { drainTimeoutMs: 2000 } }, 'right'],
+  [ROWS, { conduct: 'stores and throws', options: { drainTimeoutMs: 2000 } }, 'right'],
+  [['nothing'], { conduct: 'returns' }, 'warned'],
+  [['its row or the beginning'], { conduct: 'stores and throws' }, 'warned'],
 ] as const) {
-  test(`after a stop during a handler, an application that ${what} continues in the right place`, (t) =>
-    runApplication(async ({ open, time }) => {
-      const kafka = open()
-      await (await kafka.admin()).createTopics([{ name: 't' }])
-      const fill = async () => await (await kafka.producer()).sendBatch('t', Array(4).fill({ value: 'v' }))
-      if (what.includes('backfill')) await fill()
-      const offsets: number[] = []
-      const consumer: GroupConsumer = await kafka.consumer({
-        group: 'g',
-        topics: ['t'],
-        ...(what !== 'has resumed one partition' && { autoCommit: false }),
-        ...(what.includes('discards') && { onRevoked: () => {} }),
-        async onAssigned(some) {
-          if (what.includes('to 0')) await consumer.seek(0, some)
-          if (what.includes('beginning')) await consumer.seek('beginning', some)
-          if (what.includes('the end')) await consumer.seek('end', some)
-          if (what.includes('stores') || (what.includes('stored') && offsets.length > 0))
-            await consumer.seek(offsets.length, some)
-        },
-      })
-      await consumer.ready()
-      consumer.pause()
-      consumer.resume(consumer.assignment)
-      await (what.includes('backfill') ? consumer.seek(0) : fill())
-      const stop = new AbortController()
-      const handle = async ({ offset }: { offset: number }, { signal, commit }: HandlerContext): Promise<void> => {
-        if (offset === 2) stop.abort()
-        if (what === 'returns early') await time.sleep(10)
-        if (signal.aborted) return
-        offsets.push(offset)
-        if (offset === 0 && what.includes('commits')) await commit()
-        await time.sleep(10, what.includes('throws') ? { signal } : {})
+  test(`when forEach is called again, each record has one result: ${JSON.stringify(stop)}`, (t) =>
+    runApplication(async (application) => {
+      const { mock } = t.mock.method(process, 'emitWarning', () => {})
+      for (const start of starts) {
+        const topic = start.replaceAll(' ', '-')
+        const results = await resultsAfter(application, { ...stop, start, topic })
+        if (expected === 'warned') {
+          assert.match(`${mock.calls.at(-1)?.arguments[0]}`, /aborted handler of .* offset 2 .*drainTimeoutMs/)
+          t.todo('An application that owns its position can skip or repeat the records of an aborted handler')
+        }
+        assert.deepEqual([start, results], [start, '0,1,2,3'])
       }
-      await assert.rejects(consumer.forEach(handle, { signal: stop.signal }))
-      void consumer.forEach(handle)
-      await time.sleep(2000)
-      if (what === 'always seeks to 0' || what === 'returns early')
-        t.todo('Calling forEach again after it has aborted a handler can skip or repeat records')
-      assert.equal(`${offsets}`, expected)
     }))
 }
 
@@ -201,6 +237,7 @@ for (const conduct of ['finishes', 'throws', 'returns']) {
   test(`a transaction in onRevoked has the output and the offset of a handler that ${conduct} at its signal, or neither`, (t) =>
     runApplication(async (application) => {
       const producer = await application.open().producer({ transactionalId: 'copy' })
+      const { mock } = t.mock.method(process, 'emitWarning', () => {})
       const buffered: number[] = []
       const onRevoked = (): Promise<void> =>
         producer.transaction(async (transaction) => {
@@ -220,8 +257,9 @@ for (const conduct of ['finishes', 'throws', 'returns']) {
       const output = (await application.records('out')).map(({ value }) => value)
       const [committed] = await (await kafka.admin()).listGroupOffsets('g')
       assert.equal(`${output}`, conduct === 'finishes' ? '0,1' : '0')
+      assert.equal(mock.callCount(), conduct === 'throws' ? 0 : 1)
       if (conduct === 'returns')
-        t.todo('A flush of a transaction commits the record of a handler that has returned early')
+        t.todo('An application that owns its position can skip or repeat the records of an aborted handler')
       assert.equal(committed?.offset, output.length)
     }))
 }

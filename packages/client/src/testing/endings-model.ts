@@ -1,6 +1,6 @@
 /**
- * A model of the tables in docs/reference/consumer-cases.md: a way of consuming, an ending that begins during a seeded step, and what the
- * application does about it. It judges only by what the application sees:
+ * A model of a group's tables in docs/reference/consumer-cases.md: a way of consuming and of committing, an ending that begins during a
+ * seeded step, and what the application does about it. It judges only by what the application sees:
  *
  * - Every committed record has been handled, and in the end every record is committed.
  * - A handled record comes again only for one of the stated causes, and only after that was announced.
@@ -10,6 +10,7 @@ import { deferred, type Random, seededRandom } from '@ottla/base'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 import type { HandlerContext } from '../consumer/group/handler-call.ts'
 import type { GroupPartition } from '../consumer/group/membership.ts'
+import type { NewOffset } from '../consumer/group/offset-requests.ts'
 import type { GroupConsumer } from '../consumer/group-consumer.ts'
 import type { Kafka } from '../kafka.ts'
 import type { Application } from './queue-fixture.ts'
@@ -17,11 +18,22 @@ import type { Application } from './queue-fixture.ts'
 const PARTITIONS = [0, 1]
 const RECORD_COUNT = 8
 const SESSION_MS = 45_000
+/** The endings after which the same member reads again, without a drain. */
+const STOPS = ['stop', 'error of another handler']
 
 const LOOPS = ['records', 'batches', 'small batches'] as const
 const HANDLERS = ['forEach', 'partitions', 'keys', 'forEachBatch', 'small forEachBatch'] as const
 const LOOP_CONDUCTS = ['ignores', 'checks', 'checks and commits'] as const
-const SIGNAL_CONDUCTS = ['returns', 'catches', 'throws', 'finishes anyway', 'finishes and commits'] as const
+const SIGNAL_CONDUCTS = [
+  'returns',
+  'catches',
+  'throws',
+
+  'finishes anyway',
+  'finishes and commits',
+] as const
+/** Without `autoCommit`, a timer and `onRevoked` commit. `stored` also seeks in `onAssigned` to the first record without a result. */
+const COMMITS = ['auto', 'manual', 'stored'] as const
 
 /** How long the step that begins each ending goes on, in ms. */
 const STEP_MS = {
@@ -44,14 +56,15 @@ export const ENDINGS = Object.keys(STEP_MS) as (keyof typeof STEP_MS)[]
 export interface Cell {
   readonly way: (typeof LOOPS | typeof HANDLERS)[number]
   readonly conduct: (typeof LOOP_CONDUCTS | typeof SIGNAL_CONDUCTS)[number]
+  readonly commits: (typeof COMMITS)[number]
   readonly ending: keyof typeof STEP_MS
 }
 
 export function cellsOf(ending: Cell['ending']): Cell[] {
-  const all: Cell[] = [
+  const all = [
     ...HANDLERS.flatMap((way) => [...LOOP_CONDUCTS, ...SIGNAL_CONDUCTS].map((conduct) => ({ way, conduct, ending }))),
     ...LOOPS.flatMap((way) => LOOP_CONDUCTS.map((conduct) => ({ way, conduct, ending }))),
-  ]
+  ].flatMap((cell) => COMMITS.map((commits) => ({ ...cell, commits })))
   return ending === 'error of another handler' ? all.filter(({ way }) => way === 'partitions' || way === 'keys') : all
 }
 
@@ -85,17 +98,22 @@ export class EndingsModel {
   readonly #everHandled = new Set<string>()
   readonly #members: Member[] = []
   readonly #wrong: string[] = []
+  readonly #warnings: readonly string[]
   #stepsLeft: number
   readonly #begun = deferred<{ member: Member; record: ConsumerRecord }>()
   #failsOnce = false
 
-  constructor(application: Application, { seed, ...cell }: Cell & { seed: number }) {
+  constructor(
+    application: Application,
+    { seed, warnings, ...cell }: Cell & { seed: number; warnings: readonly string[] },
+  ) {
+    this.#warnings = warnings
     this.#application = application
     this.#cell = cell
-    this.#name = `${cell.way}.${cell.conduct}`.replaceAll(' ', '-')
+    this.#name = `${cell.way}.${cell.conduct}.${cell.commits}`.replaceAll(' ', '-')
     this.#random = seededRandom(`${this.#name} ${cell.ending} ${seed}`)
     this.#protocol = this.#random.below(2) === 0 ? 'classic' : 'consumer'
-    this.#hasCallback = this.#random.below(4) > 0
+    this.#hasCallback = this.#random.below(4) > 0 || cell.commits === 'stored'
     this.#stepsLeft = this.#random.below(RECORD_COUNT + 2)
   }
 
@@ -116,11 +134,15 @@ export class EndingsModel {
       await this.#end(member, record)
       for (let count = 0; count < PARTITIONS.length * RECORD_COUNT; ) {
         await time.sleep(4_000)
+        if (this.#cell.commits !== 'auto') for (const member of this.#members) await this.#commitIfIdle(member)
         const rows = await admin.listGroupOffsets(this.#name)
         const committed = rows.flatMap(({ partition, offset }) =>
           Array.from({ length: offset }, (_, at) => `${partition}:${at}`),
         )
-        for (const record of committed)
+        // The known issue of an application that owns its position: a skipped record must at least be reported.
+        const maySkip =
+          this.#cell.commits !== 'auto' && STOPS.includes(this.#cell.ending) && this.#hasWarning('count as processed')
+        for (const record of maySkip ? [] : committed)
           if (!this.#everHandled.has(record)) this.#wrong.push(`${record} is committed, but not handled`)
         assert.ok(
           this.#wrong.length === 0,
@@ -135,14 +157,21 @@ export class EndingsModel {
 
   async #start(): Promise<void> {
     const { time, network, open } = this.#application
-    const { way, ending } = this.#cell
+    const { way, ending, commits } = this.#cell
     const host = `${this.#name}.${this.#members.length}`
     const kafka = open({
       ports: { network: network.join(host), clock: time, timers: time, random: seededRandom(host) },
     })
-    const onAssigned = (some: readonly GroupPartition[]): void =>
+    const onAssigned = async (some: readonly GroupPartition[]): Promise<void> => {
       this.#note(this.#recordsOf(some), { isAnnounced: true })
-    const consumer = await kafka.consumer({
+      for (const one of commits === 'stored' ? some : []) {
+        let offset = 0
+        while (this.#everHandled.has(`${one.partition}:${offset}`))
+          this.#known[one.partition]!.get(offset++)!.cause = null
+        await consumer.seek(offset, [one])
+      }
+    }
+    const consumer: GroupConsumer = await kafka.consumer({
       group: this.#name,
       topics: [this.#name],
       from: 'beginning',
@@ -154,7 +183,11 @@ export class EndingsModel {
       ...(ending.startsWith('drained') && { drainTimeoutMs: 20_000 }),
       ...(ending === 'processing timeout' && { processingTimeoutMs: 10_000 }),
       ...(this.#hasCallback && { onAssigned }),
-      onRevoked: (some) => this.#onRevoked(some),
+      ...(commits !== 'auto' && { autoCommit: false }),
+      onRevoked: async (some) => {
+        this.#onRevoked(some)
+        if (commits !== 'auto') await consumer.commit(this.#processed(consumer, some))
+      },
       onLost: (some) => {
         if (!['lost session', 'processing timeout', 'overdue close'].includes(ending))
           this.#wrong.push('a partition is lost')
@@ -167,6 +200,17 @@ export class EndingsModel {
       for (; !member.isClosed; member.stop = new AbortController())
         await this.#read(member).catch(() => time.sleep(100))
     })()
+  }
+
+  /** Returns explicit offsets for a loop, because a plain commit would include the records that its body is still handling. */
+  #processed({ assignment }: GroupConsumer, some: readonly GroupPartition[]): NewOffset[] | undefined {
+    if (!LOOPS.some((way) => way === this.#cell.way)) return undefined
+    const going = assignment.filter(({ partition }) => some.some((one) => one.partition === partition))
+    return going.flatMap(({ offset, ...where }) => (offset === null ? [] : [{ ...where, offset }]))
+  }
+
+  async #commitIfIdle({ consumer, running, isClosed }: Member): Promise<void> {
+    if (!isClosed && running.size === 0) await consumer.commit().catch(() => {})
   }
 
   /** One offset cannot express the records that were processed after an unprocessed one. A drain leaves no such gap. */
@@ -247,7 +291,10 @@ export class EndingsModel {
     const before = this.#known[partition]!.get(offset)
     if (before?.isHandled && before.cause === null)
       this.#wrong.push(`${partition}:${offset} comes again without a cause`)
-    if (before?.isHandled && this.#hasCallback && !before.isAnnounced)
+    const { commits, ending } = this.#cell
+    const mayOnlyWarn = commits === 'manual' || (commits === 'stored' && STOPS.includes(ending))
+    const isWarned = mayOnlyWarn && this.#hasWarning('an aborted handler')
+    if (before?.isHandled && this.#hasCallback && !before.isAnnounced && !isWarned)
       this.#wrong.push(`${partition}:${offset} comes again unannounced (${before.cause})`)
     const known = { isHandled: false, cause: null, isAnnounced: false }
     this.#known[partition]!.set(offset, known)
@@ -285,6 +332,10 @@ export class EndingsModel {
     if (LOOPS.some((way) => way === this.#cell.way))
       this.#note([...member.running].flat(), { cause: 'closed in a loop' })
     await member.kafka.close()
+  }
+
+  #hasWarning(text: string): boolean {
+    return this.#warnings.some((one) => one.includes(`"${this.#name}"`) && one.includes(text))
   }
 
   #recordsOf(some: readonly GroupPartition[]): { partition: number; offset: number }[] {

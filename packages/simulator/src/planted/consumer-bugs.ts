@@ -91,14 +91,20 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
   {
     name: 'finished-work-is-repeated',
     focus: ENDINGS,
-    what: 'A handler that was never told to stop gets its record again after an outage',
+    what: 'A handler that has not accessed its signal gets its record again after an outage',
     edits: [{ file: `${GROUP}/delivery.ts`, from: RULE, to: `this.hasExpired || ${RULE}` }],
   },
   {
     name: 'goes-back-unannounced',
     focus: ENDINGS,
     what: 'A member repeats abandoned work without calling onAssigned',
-    edits: [{ file: `${GROUP}/deliveries.ts`, from: 'owned.isGoingBack = true', to: '' }],
+    edits: [{ file: `${GROUP}/deliveries.ts`, from: "owned.goingBack = hasExpired ? 'expired' : 'returned'", to: '' }],
+  },
+  {
+    name: 'share-return-always-accepts',
+    focus: ENDINGS,
+    what: "A share group's handler that obeys its signal by returning has its record accepted, as in 0.6.0 and 0.7.0",
+    edits: [{ file: 'client/src/consumer/share-consumer.ts', from: 'delivery.held.isAbandoned', to: 'false' }],
   },
   {
     name: 'keys-ignore-interrupt',

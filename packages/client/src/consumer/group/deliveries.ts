@@ -100,7 +100,7 @@ export class Deliveries {
       drainTimeoutMs,
       isCalledBy: (delivery) => this.ofCaller?.delivery === delivery,
       onAbandoned: ({ owned, lease, hasExpired }, offset) => {
-        owned.isGoingBack = true
+        owned.goingBack = hasExpired ? 'expired' : 'returned'
         if (hasExpired) partitions.withAbandonedWork = owned
         else if (!this.#reader.isKeyed) owned.progress.markReturned(lease, offset)
       },
@@ -271,9 +271,9 @@ export class Deliveries {
   /** Returns what the partition's next delivery must wait for, or null. */
   #waitBefore(owned: OwnedPartition): Promise<unknown> | null {
     if (owned.lostWork?.hasEnded === false) return this.#deliveryEnded.wait()
-    const announcing = owned.isGoingBack || owned.lostWork !== null ? this.#options.announce(owned) : null
+    const announcing = owned.goingBack !== null || owned.lostWork !== null ? this.#options.announce(owned) : null
     if (announcing !== null) return announcing
-    owned.isGoingBack = false
+    owned.goingBack = null
     if (owned.progress.needsLookup) return this.#partitions.resolve(owned)
     if (owned !== this.#failed) return null
     this.#failed = null

@@ -85,7 +85,7 @@ export class GroupMember implements CallHost {
   #endReason: Error | null = null
   /** Whether a reader has received the member's fatal error. */
   #hasReportedError = false
-  /** Whether a handler has committed its own record. */
+  /** Whether a handler has committed its own record outside a transaction. */
   #commitsInHandlers = false
 
   /** Creates the member and starts joining the group. */
@@ -223,7 +223,6 @@ export class GroupMember implements CallHost {
   }
 
   async sendOffsetsOfCall(call: HandlerCall, sending: SendOffsets): Promise<PendingCommit> {
-    this.#commitsInHandlers = true
     return await this.transactionOffsets.ofCall(call, sending)
   }
 
@@ -321,32 +320,39 @@ export class GroupMember implements CallHost {
     this.#emit('assigned', partitions)
     const { lost } = this.deliveries
     await this.#callbacks.call(this.#options.onAssigned, () => partitions)
-    const mayBeDiscarded = this.#options.onRevoked !== undefined
     for (const owned of added) {
-      const to = owned.latestSeek?.to
-      owned.hasOwnOffset = typeof to === 'number'
-      owned.isReplayed = to === 'beginning'
+      owned.assignedAt = owned.latestSeek?.to ?? null
       // In a kept partition, the group's offset, `from`, or a seek to the end or to a time could skip records.
-      const offset = owned.hasOwnOffset || owned.isReplayed ? null : kept?.restartOffset({ mayBeDiscarded })
+      const offset = owned.hasOwnPosition ? null : kept?.restartOffset
       if (offset != null) void this.partitions.seek([owned], offset)
     }
     // Lost work may store its offset after the callback has read it. The callback cannot wait for that work, which may await `ready`.
     for (const delivery of lost) {
       const owned = this.partitions.get(delivery.owned)
-      if (owned?.hasOwnOffset === true && added.includes(owned)) owned.lostWork = delivery
+      if (owned?.hasOwnPosition === true && added.includes(owned)) owned.lostWork = delivery
     }
     void this.partitions.begin(added)
   }
 
   /**
-   * Called before abandoned work is delivered again. An application that owns its position, and says neither by an offset nor by its handlers'
-   * commits what is finished, continues after the handlers that returned when `forEach` stopped. It may still hold their output.
+   * Called before aborted work is delivered again. After a stop, an application that owns its position continues after the handlers that
+   * have returned, because it may hold their output, and its `onAssigned` may start over. That callback may also discard the output of every
+   * uncommitted record, so it is called only if it chooses the position itself, or if there are no such records.
    */
   #beforeRepeat(owned: OwnedPartition): Promise<void> | null {
     const { autoCommit, onAssigned } = this.#options
-    const ownsPosition = owned.isReplayed || (autoCommit === false && !owned.hasOwnOffset && !this.#commitsInHandlers)
-    if (ownsPosition && owned.progress.confirmReturned()) return null
-    return onAssigned === undefined ? null : this.#reassign(owned)
+    const { assignedAt, goingBack, progress } = owned
+    if (owned.lostWork !== null) return this.#reassign(owned)
+    const ownsPosition = owned.hasOwnPosition || (autoCommit === false && !this.#commitsInHandlers)
+    if ((ownsPosition && this.partitions.confirmReturned(owned)) || onAssigned === undefined) return null
+    this.partitions.warnOfAborted(
+      owned,
+      `may have stored results, but offset ${progress.doneOffset} can be delivered again`,
+    )
+    const isCommitted = autoCommit !== false || !progress.hasUncommittedRecords
+    const canReassign =
+      assignedAt === null ? isCommitted && goingBack !== 'thrown' : owned.hasOwnPosition && goingBack === 'expired'
+    return canReassign ? this.#reassign(owned) : null
   }
 
   /**

@@ -25,12 +25,10 @@ export class OwnedPartition implements GroupPartition {
   position: PartitionPosition | null = null
   /** Identifies the latest `seek` call, so that a superseded call has no effect if its offset lookup finishes late. */
   latestSeek: { readonly to: SeekTarget } | null = null
-  /** Whether `onAssigned` has sought to an offset. */
-  hasOwnOffset = false
-  /** Whether `onAssigned` has sought to the beginning. */
-  isReplayed = false
-  /** Whether the next delivery repeats abandoned work, which the application may have finished. */
-  isGoingBack = false
+  /** The target to which `onAssigned` has sought. */
+  assignedAt: SeekTarget | null = null
+  /** Why the next delivery repeats aborted work: the session's lease has expired, or a handler has returned or thrown at a stop. */
+  goingBack: 'expired' | 'returned' | 'thrown' | null = null
   /** A delivery from before the partition was lost, which was still in progress when `onAssigned` chose the position. */
   lostWork: { readonly hasEnded: boolean } | null = null
   readonly #progress = new PartitionProgress()
@@ -56,6 +54,11 @@ export class OwnedPartition implements GroupPartition {
       this.#topicId = topicId
     }
     return this.#progress
+  }
+
+  /** Whether `onAssigned` has chosen a position that does not depend on when it is called. */
+  get hasOwnPosition(): boolean {
+    return typeof this.assignedAt === 'number' || this.assignedAt === 'beginning'
   }
 
   /** Sets the start position. `row` is the result of the offset lookup, if there was one. The caller adds the position to the fetcher. */
@@ -112,7 +115,7 @@ export class OwnedPartition implements GroupPartition {
     if (!this.progress.isReadable) return this.progress.seek(offset)
     if (this.position === null) return this.#fetcher.add([this.start(offset, undefined)])
     this.progress.seek(offset)
-    this.isGoingBack = false
+    this.goingBack = null
     this.#delivery?.abort('the application has called seek')
     this.#endBackoff()
     this.#fetcher.moveTo(this.position, offset)

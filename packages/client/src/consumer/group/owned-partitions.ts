@@ -160,6 +160,29 @@ export class OwnedPartitions {
     this.handedOver ??= going.find((owned) => owned.progress.hasUncommittedRecords) ?? null
   }
 
+  /** Counts the work from which an aborted handler has returned, because the application may hold its output. Returns whether there was any. */
+  confirmReturned(owned: OwnedPartition): boolean {
+    const from = owned.progress.doneOffset
+    if (!owned.progress.confirmReturned()) return false
+    owned.goingBack = null
+    this.warnOfAborted(
+      owned,
+      `has returned, so its records from offset ${from} count as processed even if it stopped early`,
+    )
+    return true
+  }
+
+  warnOfAborted({ topic, partition }: GroupPartition, outcome: string): void {
+    const { client, coordinator } = this.#options
+    client.events.warnOfGroup('OTTLA_ABORTED_HANDLER', {
+      group: coordinator.key,
+      nowMs: client.ports.clock.monotonicMs(),
+      message: () =>
+        `an aborted handler of "${topic}-${partition}" ${outcome}. Set drainTimeoutMs above your slowest handler, ` +
+        'or stop early by throwing before the handler stores anything',
+    })
+  }
+
   /** Called when no transaction can include the work from which an aborted handler has returned any more. */
   discardReturned(owned: OwnedPartition): void {
     if (owned.progress.discardReturned()) this.withAbandonedWork = owned

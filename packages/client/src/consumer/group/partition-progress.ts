@@ -98,13 +98,9 @@ export class PartitionProgress {
     return (this.#yielded?.offset ?? this.#doneOffset) !== this.#cleanOffset
   }
 
-  /**
-   * Returns where to continue after the partition is assigned again: at the first unprocessed record or, if its uncommitted output
-   * `mayBeDiscarded`, at the first uncommitted one. Returns null while the outcome of a commit is unknown.
-   */
-  restartOffset({ mayBeDiscarded }: { readonly mayBeDiscarded: boolean }): number | null {
-    if (this.group.isInDoubt || this.group.transactionCount > 0) return null
-    return mayBeDiscarded ? this.#cleanOffset : this.#doneOffset
+  /** The offset of the first uncommitted record since the last seek, or null while the outcome of a commit is unknown. */
+  get restartOffset(): number | null {
+    return this.group.isInDoubt || this.group.transactionCount > 0 ? null : this.#cleanOffset
   }
 
   /** Whether an open transaction contains the offset of a record that is not marked as processed yet. */

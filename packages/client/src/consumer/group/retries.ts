@@ -96,7 +96,7 @@ export class Retries {
     if (call.wasAborted) {
       // A handler that throws expects its record again, but it may have stored the offset before.
       const { owned, hasExpired, lease } = delivery
-      owned.isGoingBack ||= lease.state !== 'void' && (hasExpired || owned.hasOwnOffset)
+      if (lease.state !== 'void') owned.goingBack = hasExpired ? 'expired' : (owned.goingBack ?? 'thrown')
       return true
     }
     delivery.hasFailed = true

@@ -70,9 +70,9 @@ export class TransactionOffsets {
     this.#checkUsage({ isKeyed: reader.isKeyed, ...sending })
     if (handler === undefined && sending.given === undefined && reader.concurrency === 1) this.#checkNoHandlerRuns()
     if (sending.given === undefined) this.#checkNoneIsDiscarded(partitions.all)
-    // A flush outside the handlers has the output of every handler that has returned, so leaving out an aborted one would double its output.
+    // A flush has the output of every handler that has returned, so leaving out an aborted one would double its output.
     for (const owned of sending.given === undefined ? partitions.all : []) {
-      if (handler === undefined && (isInCallback() || !owned.isNotified)) owned.progress.confirmReturned()
+      if (isInCallback() || !owned.isNotified) partitions.confirmReturned(owned)
       else partitions.discardReturned(owned)
     }
     // A rebalance callback may run concurrently with the body of a `for await` loop, just as it may with a handler.
