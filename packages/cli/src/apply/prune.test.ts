@@ -5,6 +5,7 @@ import { createAcls, createTopics, deleteTopics, deleteUserCredential, setUserCr
 import { aclOf, onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
+import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-scram-credentials.ts'
 import { commandLine } from '../testing/cli-fixture.ts'
 import { type UserPlanning, userChanges } from './user-changes.ts'
@@ -87,5 +88,23 @@ test(
     }
     await assert.rejects(planAs('ann'), /would delete "ann"/)
     assert.equal((await planAs('bob')).length, 2)
+  }),
+)
+
+test(
+  'a throttle is not pruned, and neither is a topic whose protection cannot be read',
+  onTwoBrokers(async (it) => {
+    const apply = (options: string, topics: string, code = 0) =>
+      commandLine(it)(`apply /file ${options}`, { code, file: `topics: [${topics}]` })
+    for (const factor of [1, 2])
+      assert.match(
+        await apply('--json', `{ name: a, replicationFactor: ${factor} }`),
+        new RegExp(`replication factor ${factor}`),
+      )
+    await apply('--execute', '{ name: a, settings: { leader.replication.throttled.replicas: "*" } }')
+    assert.equal(await apply('--prune settings', '{ name: a }'), 'Nothing to change.\n')
+    it.faults.once(DescribeConfigs, async () => ({ results: [{ errorCode: -1 }] }))
+    await apply('--prune topics --execute', '', 1)
+    assert.equal(await it.topics(), 'a')
   }),
 )

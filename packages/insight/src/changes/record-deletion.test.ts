@@ -119,7 +119,10 @@ for (const [event, act, result, starts] of CASES) {
       await it.fill('a')
       const plan = await planRecordDeletion(it.client, 'a', { before: time(3_000) })
       await act(it)
-      const { done, failed } = await executeRecordDeletion(it.client, plan)
+      const { done, failed } = await executeRecordDeletion(it.client, {
+        ...plan,
+        deletions: plan.deletions.toReversed(),
+      })
       assert.equal(textOf({ deletions: done, failed }), result)
       assert.equal(await it.starts('a', [...starts.split(' ').keys()]), starts)
     }),
