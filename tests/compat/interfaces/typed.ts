@@ -2,6 +2,7 @@
 import { join, relative } from 'node:path'
 import { isCallExpression, isFunctionDeclaration, isReturnStatement, type Node } from 'typescript/unstable/ast'
 import { API, type Project, SymbolFlags } from 'typescript/unstable/sync'
+// tidy-ignore layers: this check reads sources, as the scripts do
 import { descendants } from '../../../scripts/tidy-source.ts'
 import { type Checkout, read, runtimeExports } from './checkout.ts'
 import { fewest, ShapeComparison, type Use } from './shape-breaks.ts'
