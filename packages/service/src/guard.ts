@@ -143,7 +143,7 @@ function rejectWithoutPasswords({ name, cluster }: AccessRules): void {
 function loginOfHolders(rules: AccessRules): Credentials {
   const { name, jwt, cluster } = rules
   if (cluster.isInterBroker === true) {
-    const advice = 'use another listener, or log in as a user of the cluster'
+    const advice = 'use another listener, or authenticate as a user of the cluster'
     throw new HttpError(
       403,
       `On the inter-broker listener, a signed token does not replace SASL credentials: ${advice}`,

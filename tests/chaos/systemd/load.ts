@@ -17,7 +17,7 @@ export type Values = Record<'plain' | 'orders', string[]>
 export interface Access {
   readonly brokers: string
   /** Absent for a plaintext listener. */
-  readonly login?: { readonly ca: string; readonly username: string; readonly password: string }
+  readonly credentials?: { readonly ca: string; readonly username: string; readonly password: string }
 }
 
 export class Load implements AsyncDisposable {
@@ -28,13 +28,13 @@ export class Load implements AsyncDisposable {
   readonly #sending: Promise<void>
   #isStopping = false
 
-  constructor({ brokers, login }: Access) {
-    const secured = login && {
+  constructor({ brokers, credentials }: Access) {
+    const secured = credentials && {
       'security.protocol': 'SASL_SSL',
-      'ssl.ca.pem': login.ca,
+      'ssl.ca.pem': credentials.ca,
       'sasl.mechanism': 'SCRAM-SHA-256',
-      'sasl.username': login.username,
-      'sasl.password': login.password,
+      'sasl.username': credentials.username,
+      'sasl.password': credentials.password,
     }
     const settings = JSON.stringify({ 'bootstrap.servers': brokers, ...secured })
     this.#plain = new Child([PYTHON, `${import.meta.dirname}/plain_producer.py`, settings, this.#prefix], {
@@ -42,9 +42,9 @@ export class Load implements AsyncDisposable {
     })
     this.#kafka = new Kafka({
       brokers,
-      ...(login && {
-        ssl: { ca: login.ca },
-        sasl: { mechanism: 'SCRAM-SHA-256', username: login.username, password: login.password },
+      ...(credentials && {
+        ssl: { ca: credentials.ca },
+        sasl: { mechanism: 'SCRAM-SHA-256', username: credentials.username, password: credentials.password },
       }),
     })
     this.#sending = this.#send()

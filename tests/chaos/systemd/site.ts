@@ -224,8 +224,8 @@ export class Site implements AsyncDisposable {
   }
 
   get #access(): Access {
-    const login = { ca: this.read('ca.pem'), username: 'shop', password: this.read('password.txt').trim() }
-    return { brokers: this.#brokers, ...(this.isSecured && { login }) }
+    const credentials = { ca: this.read('ca.pem'), username: 'shop', password: this.read('password.txt').trim() }
+    return { brokers: this.#brokers, ...(this.isSecured && { credentials }) }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

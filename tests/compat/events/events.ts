@@ -11,7 +11,7 @@ import type { Disturbance } from './verdict.ts'
 export interface ClusterEvent {
   readonly name: string
   readonly disturbance: Disturbance
-  /** Whether it sends records that any producer may give up. */
+  /** Whether it sends records that any producer may fail to deliver. */
   readonly failsRecords?: true
   /** Whether it runs on the cluster that has `auto.create.topics.enable=false`. */
   readonly withoutAutoCreation?: true
@@ -112,7 +112,7 @@ export const EVENTS: readonly ClusterEvent[] = [
     disturbance: 'rejection',
     async run(trial) {
       await trial.begin(spread(2))
-      // First all brokers give up leaders at once. Then one broker gives up all of them, as in a drain.
+      // First all brokers hand over leaders at once. Then one broker hands over all of them, as in a drain.
       const allOn = (replicas: number[]): Layout => Array(PARTITIONS).fill(replicas)
       for (const layout of [spread(2, 1), allOn([1, 2]), allOn([2, 3])])
         await trial.underLoad(() => trial.topics.reassign(layout))

@@ -54,7 +54,7 @@ export const PRODUCERS: readonly TestedProducer[] = [
   }),
   ...client('Java', () => compiledJavaProgram('Sender', []), { defaults: EXACTLY_ONCE }),
   ...client('franz-go', fromGo('go-franz'), { defaults: EXACTLY_ONCE }),
-  // The default is acks=1. Both give up after three retries within 300 ms, and a failure begins a new epoch for the batches in flight.
+  // The default is acks=1. Both fail after three retries within 300 ms, and a failure begins a new epoch for the batches in flight.
   ...client('sarama', fromGo('go-sarama'), {
     defaults: { rejection: ['reordered', 'failed'], crash: ['lost', 'doubled'] },
     idempotent: { rejection: ['failed'], crash: ['doubled'] },

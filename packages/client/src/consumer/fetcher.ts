@@ -4,7 +4,7 @@
  * own rack if the leader selects one. Its owner adds and removes partitions while it runs. A reader may process batches of several
  * partitions concurrently (fetch-buffer.ts).
  *
- * A slow reader may take minutes to make room in a buffer that one backlog has filled. Meanwhile, the partitions without buffered batches
+ * A slow reader may take minutes to free space in a buffer that one backlog has filled. Meanwhile, the partitions without buffered batches
  * are probed, with small fetches that do not wait. Each probe needs an emptier buffer than the one before, so they cannot add up.
  */
 
@@ -28,7 +28,7 @@ import { UnreadPartitions } from './unread-partitions.ts'
 
 /** The lower bound of the per-partition fetch size, in bytes, regardless of the number of partitions. */
 const PARTITION_BYTES_MIN = 64 * 1024
-/** The minimum time from a fetch to a probe, in ms. A fast reader makes room for a regular fetch sooner, and so never probes. */
+/** The minimum time from a fetch to a probe, in ms. A fast reader frees space for a regular fetch sooner, and so never probes. */
 const PROBE_AFTER_MS = 100
 const PROBE_BYTES_MAX = 64 * 1024
 

@@ -3,7 +3,7 @@
  * and the records in progress in group/deliveries.ts. fetcher.ts fetches the records.
  *
  * A batch or record is processed when its handler has returned, when a loop requests the next one, or when it is committed. Only a
- * commit counts once the application has been told to stop: see `accepts` in group/delivery.ts.
+ * commit counts once the application has been signaled to stop: see `accepts` in group/delivery.ts.
  */
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
 
@@ -171,7 +171,7 @@ export class GroupConsumer {
 
   /**
    * Calls the handler for each record, across rebalances, at least once. A record is processed when its handler has returned, unless the
-   * handler was told to stop: see `HandlerContext.signal`. If the handler throws, the call rejects with that error, and the record is
+   * handler was signaled to stop: see `HandlerContext.signal`. If the handler throws, the call rejects with that error, and the record is
    * redelivered: to the next read on this consumer, after the other partitions, or to the partition's next owner. Other errors are the same
    * as for `batches`. The signal is checked between records. Resolves when the consumer has left because of `leave` or `kafka.close`.
    *

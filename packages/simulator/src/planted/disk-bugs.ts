@@ -87,7 +87,7 @@ export const DISK_BUGS: readonly PlantedBug[] = [
     from: 'answers.some((answer) => answer !== null)',
     to: 'true',
   }),
-  bug('refetch-without-proof', 'A replica gives up batches that its leader cannot read', {
+  bug('refetch-without-proof', 'A replica discards batches that its leader cannot read', {
     file: DAMAGE,
     from: 'offset = damage.segmentOffset',
     to: 'offset = damage.offset',

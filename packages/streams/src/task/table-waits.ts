@@ -2,7 +2,7 @@
  * Makes the stream of a join wait for the backlog of its table. The waiting records stay in their topic, so a wait has no stored state.
  *
  * Invariant: a record that waits is joined only after the table has applied what it needs of the records that the table's source topics had
- * when it was fetched. The wait is for offsets and not for event time, so a table without a backlog does not hold up its stream.
+ * when it was fetched. The wait is for offsets and not for event time, so a table without a backlog does not block its stream.
  */
 import type { Scope } from '../operators/operator.ts'
 import type { BacklogEnd } from '../topology.ts'

@@ -6,7 +6,7 @@
  * (liveness-plans.ts).
  *
  * The broker keeps running while the store is unreachable. If its session expires, it writes a new session key when the store is available
- * again. It gives up the session itself while its disks hang (partition/health/disk-watch.ts).
+ * again. It releases the session itself while its disks hang (partition/health/disk-watch.ts).
  */
 import { aborted, type Deferred, deferred } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'

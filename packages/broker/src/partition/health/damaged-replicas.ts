@@ -2,8 +2,8 @@
  * Takes each replica that cannot read a batch through the stages of `Damage`: asks whether another replica can, and fetches the log again
  * if the fault persists. log-opener.ts does that as for a lost segment, so the old segments are preserved as `.damaged` files.
  *
- * Invariant: a replica gives up its log only when it is no candidate for leadership, two others are in sync, and its leader has read
- * all that it gives up.
+ * Invariant: a replica discards its log only when it is no candidate for leadership, two others are in sync, and its leader has read
+ * all that it discards.
  */
 import { NO_LEADER } from '@ottla/metadata'
 import { possibleLeaders } from '../../cluster/controller/partition-change.ts'
@@ -13,7 +13,7 @@ import type { Damage } from '../partition-reads.ts'
 import type { Partitions } from '../partitions.ts'
 import type { DiskPeers } from './disk-peers.ts'
 
-/** The batch is read again after this many checks, so a fault must last twice that long before the log is given up. */
+/** The batch is read again after this many checks, so a fault must last twice that long before the log is discarded. */
 const RETRY_CHECKS = 5
 /** A disk that keeps damaging a log must not fill up with its copies. The count starts again with the process. */
 const REFETCHES_MAX = 3

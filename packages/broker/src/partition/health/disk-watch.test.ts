@@ -27,7 +27,7 @@ const CASES: [what: string, given: Case, expected: Impairment | null][] = [
   ['with damage that all replicas share', { stage: 'shared' }, null],
   ['with damage of its own', { stage: 'local' }, 'damaged'],
   ['with damage of its own, on a demoted disk', { stage: 'local', state: 'slow', isDemoted: true }, 'damaged'],
-  ['whose leader has read all that it gives up', { stage: 'replaceable' }, 'failing'],
+  ['whose leader has read all that it discards', { stage: 'replaceable' }, 'failing'],
 ]
 
 for (const [what, { state = 'healthy', isDemoted = false, stage, isr = [1, 2, 3] }, expected] of CASES) {
@@ -42,7 +42,7 @@ for (const [what, { state = 'healthy', isDemoted = false, stage, isr = [1, 2, 3]
   })
 }
 
-test('a broker gives up its session only after a long hang of all its directories, or of the copy of the metadata', () => {
+test('a broker releases its session only after a long hang of all its directories, or of the copy of the metadata', () => {
   const almost = HUNG_MS_MAX - 1
   const cases: [DirectoryState[], stalledMs: number, metadataStalledMs: number, expected: string][] = [
     [['healthy', 'slow', 'failed'], 0, almost, 'writable, controls'],

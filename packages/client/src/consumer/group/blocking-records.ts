@@ -27,7 +27,7 @@ export class BlockingRecords {
   }
 
   /**
-   * Counts a stall that has outlasted the session. Returns an error if the consumer must give up. It also names the `concurrent` records,
+   * Counts a stall that has outlasted the session. Returns an error if the consumer must fail. It also names the `concurrent` records,
    * because any handler may have caused the stall.
    */
   expired(suspects: Suspects, concurrent: readonly Suspects[]): Error | null {

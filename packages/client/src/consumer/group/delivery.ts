@@ -196,7 +196,7 @@ export class Delivery extends Work {
 
   /**
    * Decides whether the work that has just ended counts as processed, up to this offset. It does not if the application may have been
-   * told to stop, because returning early looks the same as finishing. An explicit commit is the application's own decision.
+   * signaled to stop, because returning early looks the same as finishing. An explicit commit is the application's own decision.
    */
   accepts(nextOffset: number, accessedSignal?: AbortSignal): boolean {
     const isAbandoned = this.#isDisowned || accessedSignal?.aborted === true
