@@ -17,11 +17,13 @@ import { Load } from './load.ts'
 
 const options = await needs('etcd-server')
 
-function untilOnHold(broker: BrokerProcess): Promise<boolean> {
-  return waitUntil('the hold', async () =>
-    broker.logLines.some((line) => line.includes('cluster.on-hold'))
-      ? { found: true }
-      : { missing: broker.logLines.join('\n') },
+/** A broker logs its hold before it binds its listeners, so only a connection shows that it serves. */
+function untilServing(bootstrap: string): Promise<void> {
+  return waitUntil('the listener', () =>
+    openClient({ bootstrap }).then(
+      async (client) => ({ found: await client[Symbol.asyncDispose]() }),
+      (error: Error) => ({ missing: error.message }),
+    ),
   )
 }
 
@@ -45,7 +47,7 @@ test(
     await standalone.kill()
 
     await using stopped = BrokerProcess.launch({ dataDir, listen, args })
-    await untilOnHold(stopped)
+    await untilServing(listen)
     assert.match(await ottla(['top', '--once']), /PROBLEM: The cluster is on hold.*\n.*ottla cluster recover/)
     assert.equal((await stopped.stop()).exitCode, 0)
 
