@@ -89,7 +89,10 @@ async function measure(
 ): Promise<number> {
   const { rounds, pointRounds, warmUpRoundsMax, samples } = options
   const common = { warmUpRoundsMax: warmUpRoundsMax.row, progress, signal: interruption.signal }
-  for (const group of Map.groupBy(rows, groupOf).values()) {
+  const groups = [...Map.groupBy(rows, groupOf).values()]
+  const layoutOf = (group: readonly Row[] = []): string | undefined =>
+    group.flatMap(({ contenders }) => contenders).find(({ layout }) => layout !== undefined)?.layout
+  for (const [index, group] of groups.entries()) {
     for (const row of group) {
       const save = (entries: readonly Entry[]): void => {
         results.rows[row.name] = entries
@@ -97,7 +100,7 @@ async function measure(
       }
       await measureRow(row, { ...common, save, rounds: row.isPoint === true ? pointRounds : rounds })
     }
-    await options.shared.stopClusters()
+    if (layoutOf(group) !== layoutOf(groups[index + 1])) await options.shared.stopClusters()
     print(comparisonTable(group.map(({ name }) => ({ workload: name, entries: results.rows[name]! }))))
   }
   return rows.some(({ name }) => results.rows[name]!.some(({ failure }) => failure !== null)) ? 1 : 0

@@ -11,12 +11,14 @@ import { footprintRows } from './rows/footprint-rows.ts'
 import { groupRows } from './rows/group-rows.ts'
 import { growthRows } from './rows/growth-rows.ts'
 import { latencyRows } from './rows/latency-rows.ts'
+import { openMessagingRows } from './rows/open-messaging-rows.ts'
 import { partitionRows } from './rows/partition-rows.ts'
 import { raceRows } from './rows/race-rows.ts'
 import { readRows } from './rows/read-rows.ts'
 import { replicatedRows } from './rows/replicated-rows.ts'
 import { sizingRows } from './rows/sizing-rows.ts'
 import { ONE_BROKER_CURVE, steadyRows } from './rows/steady-rows.ts'
+import { volumeRows } from './rows/volume-rows.ts'
 import { writeRows } from './rows/write-rows.ts'
 import type { Field } from './systems/field.ts'
 
@@ -35,6 +37,8 @@ const GROUPS = [
   (field: Field) => steadyRows(field, ONE_BROKER_CURVE),
   cappedRows,
   replicatedRows,
+  openMessagingRows,
+  volumeRows,
   compactionRows,
   footprintRows,
   clusterRows,

@@ -24,6 +24,8 @@ export type Purpose = 'warm-up' | 'sample'
 
 export interface Contender {
   readonly name: string
+  /** Names the shared brokers on which the contender runs, if any. */
+  readonly layout?: string
   /** Builds or downloads what the contender needs. It is called before anything is measured. */
   install?(): Promise<unknown>
   /** Starts what the rounds share. The stack is disposed after the row. */

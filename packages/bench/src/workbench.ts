@@ -26,6 +26,9 @@ export type Work = ({ readonly bytes: number } | { readonly requests: number }) 
   readonly more?: Sample
 }
 
+/** The commands of load/KafkaTools.java. */
+type KafkaTool = 'producer' | 'consumer' | 'keyed' | 'connect' | 'exchange' | 'disconnect'
+
 export const RUN_MS_MAX = 180_000
 /** `--quick` divides each count by this. */
 const QUICK_DIVISOR = 20
@@ -89,7 +92,7 @@ export class Workbench implements AsyncDisposable {
   }
 
   /** Runs one of Kafka's performance tools in the JVM that all rows share, and returns its output. */
-  async kafkaTool(tool: 'producer' | 'consumer' | 'keyed', argv: Argv): Promise<string> {
+  async kafkaTool(tool: KafkaTool, argv: Argv): Promise<string> {
     this.#tools ??= this.stack.use(
       await GeneratorSession.start('java', [
         ...TOOLS_JVM,

@@ -3,22 +3,29 @@
  *
  *   java -cp 'KAFKA_JARS/*' KafkaTools.java
  *
- * The program is a session (generator-session.ts). It prints {} when it is ready. A line of standard input has `producer`, `consumer` or
- * `keyed` and the arguments of that tool, separated by tabs. The response is the tool's output, with tabs in place of line breaks.
+ * The program is a session (generator-session.ts). It prints {} when it is ready. A line of standard input has the name of a tool (see
+ * `main`) and its arguments, separated by tabs. The response is the tool's output, with tabs in place of line breaks.
  */
 import java.io.BufferedReader;
 import java.io.ByteArrayOutputStream;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
+import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.List;
 import java.util.Map;
 import java.util.Random;
+import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicIntegerArray;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.BooleanSupplier;
+import java.util.stream.IntStream;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -35,15 +42,22 @@ public class KafkaTools {
   public static void main(String[] unused) throws Exception {
     var input = new BufferedReader(new InputStreamReader(System.in));
     var responses = System.out;
+    OpenMessaging clients = null;
     responses.println("{}");
     for (String line; (line = input.readLine()) != null; ) {
       var output = new ByteArrayOutputStream();
       System.setOut(new PrintStream(output, true));
       String[] words = line.split("\t");
       String[] arguments = Arrays.copyOfRange(words, 1, words.length);
-      if (words[0].equals("producer")) ProducerPerformance.main(arguments);
-      else if (words[0].equals("keyed")) keyed(arguments);
-      else ConsumerPerformance.main(arguments);
+      switch (words[0]) {
+        case "producer" -> ProducerPerformance.main(arguments);
+        case "consumer" -> ConsumerPerformance.main(arguments);
+        case "keyed" -> keyed(arguments);
+        case "connect" -> clients = new OpenMessaging(arguments);
+        case "exchange" -> clients.exchange(arguments);
+        case "disconnect" -> { if (clients != null) clients.close(); }
+        default -> throw new IllegalArgumentException("Unknown tool: " + words[0]);
+      }
       responses.println(output.toString().replace('\n', '\t'));
     }
   }
@@ -84,5 +98,106 @@ public class KafkaTools {
     producers.forEach(KafkaProducer::close);
     for (var one : consuming) one.get();
     threads.shutdown();
+  }
+}
+
+/**
+ * The clients of the OpenMessaging Benchmark's workload: four producers of records without keys, and a group of four consumers that commit
+ * after each poll. They connect before the measurement.
+ */
+class OpenMessaging {
+  static final int CLIENTS = KafkaTools.CLIENTS;
+
+  final String topic;
+  final List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
+  final List<Future<?>> tasks = new ArrayList<>();
+  final ExecutorService threads = Executors.newCachedThreadPool(task -> {
+    var thread = new Thread(task);
+    thread.setDaemon(true);
+    return thread;
+  });
+  /** For each consumer, the number of partitions whose position it knows. */
+  final AtomicIntegerArray assigned = new AtomicIntegerArray(CLIENTS);
+  final AtomicInteger claimed = new AtomicInteger(), received = new AtomicInteger();
+  volatile long[] latencies;
+  volatile Exception failure;
+  volatile boolean isClosing;
+
+  /** BOOTSTRAP TOPIC PARTITIONS BATCH_BYTES: returns when each consumer has its share of the partitions. */
+  OpenMessaging(String[] arguments) throws Exception {
+    topic = arguments[1];
+    Map<String, Object> producing = Map.of("bootstrap.servers", arguments[0], "linger.ms", 1, "batch.size", arguments[3]);
+    Map<String, Object> consuming = Map.of("bootstrap.servers", arguments[0], "group.id", topic, "enable.auto.commit", false,
+        "max.partition.fetch.bytes", 10 << 20, "heartbeat.interval.ms", 500);
+    for (int client = 0; client < CLIENTS; client++) {
+      int index = client;
+      tasks.add(threads.submit(() -> consume(index, consuming)));
+      producers.add(new KafkaProducer<>(producing, new ByteArraySerializer(), new ByteArraySerializer()));
+    }
+    producers.forEach(producer -> producer.partitionsFor(topic));
+    int share = Integer.parseInt(arguments[2]) / CLIENTS;
+    waitUntil(() -> IntStream.range(0, CLIENTS).allMatch(index -> assigned.get(index) == share));
+  }
+
+  /** RATE RECORDS BYTES: prints percentiles of the ms from a record's due time to its consumer. A RATE of 0 is as fast as possible. */
+  void exchange(String[] arguments) throws Exception {
+    int rate = Integer.parseInt(arguments[0]), records = Integer.parseInt(arguments[1]), bytes = Integer.parseInt(arguments[2]);
+    latencies = new long[records];
+    long start = System.nanoTime();
+    for (int client = 0; client < CLIENTS; client++) {
+      int index = client;
+      tasks.add(threads.submit(() -> {
+        // A producer has copied the value when `send` returns.
+        var value = ByteBuffer.allocate(bytes);
+        new Random(index).nextBytes(value.array());
+        for (int sent = index; sent < records; sent += CLIENTS) {
+          long due = rate == 0 ? System.nanoTime() : start + sent * 1_000_000_000L / rate;
+          while (System.nanoTime() < due) LockSupport.parkNanos(due - System.nanoTime());
+          producers.get(index).send(new ProducerRecord<>(topic, value.putLong(0, due).array()), (unused, error) -> note(error));
+        }
+      }));
+    }
+    waitUntil(() -> received.get() == records);
+    // The first tenth includes the producers' new connections.
+    long[] counted = Arrays.stream(latencies, records / 10, records).sorted().toArray();
+    System.out.print("{\"p50\":" + counted[counted.length / 2] / 1e6 + ",\"p99\":" + counted[(int) (counted.length * 0.99)] / 1e6 + "}");
+  }
+
+  void close() throws Exception {
+    isClosing = true;
+    producers.forEach(KafkaProducer::close);
+    for (var task : tasks) task.get();
+    threads.shutdown();
+  }
+
+  private void consume(int index, Map<String, Object> settings) {
+    try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+      consumer.subscribe(List.of(topic));
+      while (!isClosing) {
+        var records = consumer.poll(Duration.ofMillis(100));
+        if (latencies == null) {
+          consumer.assignment().forEach(consumer::position);
+          assigned.set(index, consumer.assignment().size());
+        }
+        if (records.isEmpty()) continue;
+        int at = claimed.getAndAdd(records.count());
+        for (var record : records) latencies[at++] = System.nanoTime() - ByteBuffer.wrap(record.value()).getLong();
+        received.addAndGet(records.count());
+        consumer.commitAsync(records.nextOffsets(), (unused, error) -> { if (!isClosing) note(error); });
+      }
+    }
+  }
+
+  private void note(Exception error) {
+    if (error != null) failure = error;
+  }
+
+  /** Throws the failure of any client. */
+  private void waitUntil(BooleanSupplier condition) throws Exception {
+    while (!condition.getAsBoolean()) {
+      if (failure != null) throw failure;
+      for (var task : tasks) if (task.isDone()) task.get();
+      Thread.sleep(10);
+    }
   }
 }

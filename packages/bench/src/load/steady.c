@@ -184,6 +184,9 @@ int main(int argc, char **argv) {
   static struct bench bench;
   rd_kafka_conf_t *conf = rd_kafka_conf_new();
   set_property(conf, "socket.nagle.disable", "true");
+  set_property(conf, "linger.ms", "1");
+  /* As in Kafka's Java producer. Without a limit, batches would not grow when the broker falls behind, and the queue would never drain. */
+  set_property(conf, "max.in.flight", "5");
   parse(argc, argv, &bench, conf);
   /* By default, the kernel may extend a sleep by 50 µs of timer slack. */
   prctl(PR_SET_TIMERSLACK, 1);
@@ -194,9 +197,6 @@ int main(int argc, char **argv) {
   if (bench.value == NULL) fail("Out of memory for a value");
 
   rd_kafka_conf_t *producing = rd_kafka_conf_dup(conf);
-  set_property(producing, "linger.ms", "1");
-  /* As in Kafka's Java producer. Without a limit, batches would not grow when the broker falls behind, and the queue would never drain. */
-  set_property(producing, "max.in.flight", "5");
   rd_kafka_conf_set_dr_msg_cb(producing, on_delivery);
   rd_kafka_conf_set_opaque(producing, &bench);
   open_client(&bench, RD_KAFKA_PRODUCER, producing);

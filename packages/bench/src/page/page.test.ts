@@ -53,14 +53,10 @@ test('the samples of a drill alone do not change the machine that results.md nam
   assert.equal(fillPage(page, { results, rows }).text, page)
 })
 
-test('the comparison with the last release can be written alone, and needs that release’s samples of each row', () => {
-  const results = completeResults()
-  const text = '<!-- bench setup -->\nold\n<!-- end -->\n<!-- bench release -->\n<!-- end -->\n'
-  const fill = () => fillPage(text, { results, rows, only: /^release$/ })
-  assert.match(fill().text, /\nold\n[\s\S]*Some CPU[\s\S]*\| read: TLS backlog, 1 reader \| MB\/s \| 1.5 \| 0.01 /)
-  assert.doesNotMatch(fill().text, /Kafka/)
-  results.rows['read: TLS backlog, 1 reader']!.find(({ name }) => name === RELEASE)!.samples.length = 0
-  assert.deepEqual(fill(), { text, unchanged: ['release'] })
+test('one block can be written alone', () => {
+  const text = '<!-- bench setup -->\nold\n<!-- end -->\n<!-- bench read -->\n<!-- end -->\n'
+  const filled = fillPage(text, { results: completeResults(), rows, only: /^read$/ })
+  assert.match(filled.text, /\nold\n[\s\S]*\| TLS backlog, 1 reader \| MB\/s \| 1.5 \|/)
 })
 
 test('results.md begins with five conclusions', () => {

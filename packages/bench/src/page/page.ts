@@ -6,6 +6,7 @@ import { figureOf } from '../comparison.ts'
 import { drillText } from '../drill/report.ts'
 import type { Results } from '../results.ts'
 import { groupOf, KAFKA, OTTLA, RELEASE, type Row } from '../row.ts'
+import { HIGHEST_RATE } from '../rows/open-messaging-rows.ts'
 import { soakSummary } from '../soak/soak.ts'
 import { comparisonTable, markdownTable, numberText, ratioText } from '../tables.ts'
 import { PICTURES } from './pictures.ts'
@@ -26,8 +27,6 @@ const PICTURE_TEXT = 'Latency against throughput, for Ottla and Kafka'
 const BLOCK = /^(<!-- bench (\S+) -->\n)[\s\S]*?^(?=<!-- end -->$)/gm
 const PRODUCER_TEST = 'replicated: producer test, 1 KB'
 const STARTUP = 'footprint: startup'
-/** The groups that the page compares with the last release. */
-const RELEASE_GROUPS = ['write', 'read', 'latency', 'replicated']
 
 /** The lines of the READMEs' table: row, metric, unit, and the label in English and in Chinese. */
 const SUMMARY = [
@@ -40,13 +39,7 @@ const SUMMARY = [
     'writing, both defaults: only Ottla fsyncs',
     '写入，都用默认配置：只有 Ottla 执行 fsync',
   ],
-  [
-    'replicated: latency at 10 MB/s',
-    'p99 ms',
-    'ms',
-    "a producer's p99 at 10 MB/s, both defaults",
-    '生产者的 p99 延迟（10 MB/s），都用默认配置',
-  ],
+  [HIGHEST_RATE, 'MB/s', 'MB/s', "OpenMessaging's workload, both defaults", 'OpenMessaging 的负载，都用默认配置'],
   [STARTUP, 'ready after ms', 'ms', 'a broker is ready after', '单个 broker 的启动耗时'],
   [STARTUP, 'idle MB', 'MB', "an idle broker's memory", '单个 broker 空闲时的内存'],
 ] as const
@@ -73,7 +66,6 @@ function contentOf(name: string, { results, rows }: { results: Results; rows: re
   if (name === 'soak') return results.soak ? `![Latency over time](soak.svg)\n\n${soakSummary(results.soak)}\n` : null
   if (name === 'drill')
     return results.drills ? `${setupList({ ...results, warmUps: {} })}\n${drillText(results.drills)}` : null
-  if (name === 'release') return releaseTable(results, rows)
   if (Object.hasOwn(SIZING_BLOCKS, name)) return SIZING_BLOCKS[name]!(results)
   const own = rows.filter((row) => row.shown !== undefined && groupOf(row) === name)
   if (own.length === 0) throw new Error(`Cannot fill the block "${name}": no group has this name`)
@@ -85,21 +77,6 @@ function contentOf(name: string, { results, rows }: { results: Results; rows: re
       metrics: row.shown,
     })),
   )
-}
-
-/** Has the first metric of each row. It names its own machine, because it needs no Kafka, and is measured more often than the rest. */
-function releaseTable(results: Results, rows: readonly PageRow[]): string | null {
-  const isCompared = (name: string): boolean => name === OTTLA || name === RELEASE
-  const lines = rows
-    .filter((row) => row.shown !== undefined && RELEASE_GROUPS.includes(groupOf(row)))
-    .map((row) => ({
-      workload: row.name,
-      entries: (results.rows[row.name] ?? []).filter(({ name, samples }) => isCompared(name) && samples.length > 0),
-      metrics: row.shown!.slice(0, 1),
-    }))
-  if (lines.some(({ entries }) => entries.length < 2)) return null
-  const versions = Object.fromEntries(Object.entries(results.versions).filter(([name]) => isCompared(name)))
-  return `${setupList({ ...results, versions, warmUps: {} })}\n${comparisonTable(lines)}`
 }
 
 function setupList({ machine, versions, warmUps }: Results): string {

@@ -44,7 +44,7 @@ export function replicatedRows(field: Field): Row[] {
     ...workloads.map((workload) => rowOf(field, curve, workload)),
     ...steadyRows(field, curve),
   ]
-  return [...group(REPLICATED_CURVE, [large, cached, synced, small, keyed]), ...group(TLS_CURVE, [large])]
+  return [...group(TLS_CURVE, [large]), ...group(REPLICATED_CURVE, [large, cached, synced, small, keyed])]
 }
 
 function rowOf({ bench, ottla, release, kafka, shared }: Field, curve: Curve, workload: Workload): Row {

@@ -58,7 +58,7 @@ async function start(bench: Workbench, system: System, options: StartOptions): P
     httpUrl: null,
     readyMs: first.readyMs,
     logDirectory: brokers === 1 ? first.dataDirectory : directory,
-    exitOutput: () => nodes.find(({ isRunning }) => !isRunning)?.output ?? null,
+    failureOutput: () => nodes.find(({ isRunning }) => !isRunning)?.output ?? null,
     signal: (name) => first.signal(name),
     [Symbol.asyncDispose]: async () => {
       if (keepsData) for (const node of nodes.toReversed()) await node.stop()

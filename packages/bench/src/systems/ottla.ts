@@ -15,6 +15,8 @@ const HOST = '127.0.0.1'
 const STOP_MS_MAX = 120_000
 /** The number of broker log lines included in error messages. The log contains only warnings and errors. */
 const LOG_LINES_SHOWN = 40
+/** A replica that has left the ISR would flatter the figures, and no load of the bench may cause that. */
+const SICK_DISK = /log-directory\.(slow|hung)\b/
 const LONGEST_TURN = /^ottla_event_loop_turn_max_milliseconds (\S+)$/m
 
 export interface OttlaSystem extends System {
@@ -63,10 +65,12 @@ async function start(
       ([key, value]) => ['--set', `${key}=${value}`],
     ),
   ]
+  const variables = Object.entries(options.environment ?? {}).map(([name, value]) => `${name}=${value}`)
   const startedMs = systemClock.monotonicMs()
   const broker = await BrokerProcess.start({
     dataDir: directory,
     ottla: options.command,
+    wrapper: variables.length === 0 ? [] : ['env', ...variables],
     args,
     ...(isComplete ? { listen: null } : {}),
   })
@@ -84,7 +88,7 @@ async function start(
     tlsAddress,
     httpUrl: isComplete ? broker.httpUrl : null,
     logDirectory: directory,
-    exitOutput: () => (broker.isRunning ? null : log()),
+    failureOutput: () => (broker.isRunning && !broker.logLines.some((line) => SICK_DISK.test(line)) ? null : log()),
     signal: (name) => broker.signal(name),
     [Symbol.asyncDispose]: async () => {
       await stop(broker)

@@ -1,7 +1,7 @@
 /**
  * The brokers that the rows beside Kafka share, because a JVM needs minutes of load until it is warm. Each is started on first use, and is
  * warmed up. A single broker also gets the backlog, and is paused with SIGSTOP outside its own rounds. A cluster would take a pause for a
- * failure, so it idles instead, and serves only one group of rows.
+ * failure, so it idles instead, and serves only consecutive groups of rows.
  */
 import { systemTimers } from '@ottla/base/time'
 import { consumerTest, producerTest, type ToolLoad } from '../loads/kafka-tools.ts'
@@ -11,7 +11,7 @@ import { COMPILERS, type Contender, type Purpose, type Sample } from '../row.ts'
 import { sampleText } from '../tables.ts'
 import { type Warmed, warmUp } from '../warm-up.ts'
 import type { Workbench } from '../workbench.ts'
-import type { LiveBroker, System } from './system.ts'
+import { checkBroker, type LiveBroker, type System } from './system.ts'
 import { type Endpoint, tlsEndpoint } from './tls.ts'
 import { temporaryTopic } from './topics.ts'
 
@@ -61,15 +61,16 @@ export class SharedBrokers {
     return systems.map((system) => ({
       name: system.name,
       install: system.install,
+      layout,
       open: async () => {
         const name = layout === 'one broker' ? system.name : `${system.name} (${layout})`
         const broker = await this.#bench.once(`shared ${name}`, () => this.#start(system, { name, layout }))
-        return (purpose) => whileResumed(broker, () => round(broker, purpose))
+        return (purpose) => whileResumed(broker, () => round(broker, purpose)).finally(() => checkBroker(broker))
       },
     }))
   }
 
-  /** Called after each group of rows. */
+  /** Called after a group of rows, unless the next one has the same layout. */
   async stopClusters(): Promise<void> {
     await this.#clusters.disposeAsync()
     this.#clusters = new AsyncDisposableStack()
@@ -100,8 +101,7 @@ export class SharedBrokers {
 }
 
 async function whileResumed<T>(broker: LiveBroker, work: () => Promise<T>): Promise<T> {
-  const exitOutput = broker.exitOutput()
-  if (exitOutput !== null) throw new Error(`The broker has exited. ${exitOutput}`)
+  checkBroker(broker)
   if (broker.pids.length > 1) return await work()
   broker.signal('SIGCONT')
   try {

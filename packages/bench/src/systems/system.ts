@@ -18,6 +18,8 @@ export interface StartOptions {
   readonly replicatesOverTls?: boolean
   /** Further settings of each broker. */
   readonly settings?: Settings
+  /** Further environment variables of Ottla's brokers. */
+  readonly environment?: Settings
 }
 
 export interface System {
@@ -43,10 +45,16 @@ export interface LiveBroker extends AsyncDisposable {
   readonly readyMs: number
   /** The directory that contains the partition directories; for several brokers, one that contains those of all. */
   readonly logDirectory: string
-  /** The tail of the broker's output if it has exited; otherwise null. */
-  exitOutput(): string | null
+  /** The tail of the broker's output if it has exited, or has reported a slow disk; otherwise null. */
+  failureOutput(): string | null
   /** Pauses or resumes a single broker. */
   signal(name: 'SIGSTOP' | 'SIGCONT'): void
+}
+
+/** Throws if the broker has exited, or has reported a slow disk. */
+export function checkBroker(broker: LiveBroker): void {
+  const output = broker.failureOutput()
+  if (output !== null) throw new Error(`The broker has failed. ${output}`)
 }
 
 /** The settings in which every broker differs from its defaults. */
