@@ -34,9 +34,10 @@ function partitionThat(state: { leads: boolean }): FollowedPartition {
       assert.equal(state.leads, false, 'the fetcher requested the follower state of a leader')
       return {
         isSettled: true,
-        fetchPosition: { fetchOffset: 0, lastFetchedEpoch: -1, logStartOffset: 0, cleanOffset: -1 },
+        fetchPosition: { fetchOffset: 0, syncedOffset: 0, lastFetchedEpoch: -1, logStartOffset: 0, cleanOffset: -1 },
         settled: async () => {},
         appendFetched: async () => {},
+        appendAhead: () => null,
         observeLeader: () => {},
         truncateToShared: async () => {},
         resetTo: async () => {},

@@ -139,6 +139,7 @@ const OWN_FIELDS: Readonly<Record<string, readonly unknown[]>> = {
   groupSessionTimeoutMs: [-1],
   hasNextBegun: [false, true],
   isExtensible: [false, true],
+  readsAhead: [false, true],
   recoveredEpoch: [-1],
 }
 

@@ -62,5 +62,6 @@ export const CORE_PROBES = {
     'cleaner.kept-for-absent-ms': [0, 2_000],
     'transaction.stored-after-ms': [1, 50, 900],
     'transaction.prepared-again-ms': [20, 200],
+    'follower.fast-disk-ms': [0, 0, 20],
   },
 } as const

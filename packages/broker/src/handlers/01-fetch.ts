@@ -83,14 +83,18 @@ export function fetch(parts: Parts): ServedApi<typeof Fetch> {
 }
 
 function sessionRequest(context: RequestContext, request: Request): FetchSessionRequest {
+  // Authorization is required because any client can claim to be a follower, and a follower's session may evict consumers' sessions.
+  const isFollower = followerOf(request) !== null && mayOnCluster(context, 'clusterAction')
   const partitions: FetchPartition[] = []
   for (const topic of request.topics) {
     for (const requested of topic.partitions) {
+      const { fetchOffset, readOffset } = requested
       partitions.push({
         topicId: topic.topicId,
         topicName: topic.topic,
         partition: requested.partition,
-        fetchOffset: requested.fetchOffset,
+        fetchOffset: isFollower && fetchOffset >= 0 && readOffset > fetchOffset ? readOffset : fetchOffset,
+        syncedOffset: fetchOffset,
         maxBytes: requested.partitionMaxBytes,
         currentLeaderEpoch: requested.currentLeaderEpoch,
         lastFetchedEpoch: requested.lastFetchedEpoch,
@@ -107,8 +111,7 @@ function sessionRequest(context: RequestContext, request: Request): FetchSession
     sessionId: request.sessionId,
     sessionEpoch: request.sessionEpoch,
     usesTopicIds: usesTopicIds(context),
-    // Authorization is required because any client can claim to be a follower, and a follower's session may evict consumers' sessions.
-    isFollower: followerOf(request) !== null && mayOnCluster(context, 'clusterAction'),
+    isFollower,
     partitions,
     forgotten: request.forgottenTopicsData.flatMap(({ topic, topicId, partitions }) =>
       partitions.map((partition) => ({ topicId: topicId ?? ZERO_UUID, topicName: topic, partition })),

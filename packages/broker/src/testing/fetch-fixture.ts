@@ -323,6 +323,7 @@ function requestOf(params: FetchParams): RequestOf<typeof Fetch> {
     replicaDirectoryId: ZERO_UUID,
     cleanOffset: -1,
     firstOpenOffset: -1,
+    readOffset: -1,
     highWatermark: params.highWatermark ?? LONG_MAX,
   }
   const replicaState = { replicaId: follower, replicaEpoch: follower < 0 ? -1 : follower }

@@ -33,6 +33,8 @@ export const Fetch = api(1, 'Fetch', { versions: [4, 18], flexible: 12, listener
         // An Ottla extension: see `FetchPosition`.
         cleanOffset:        int64.tag(10_000, 12).default(-1).ignorable(),
         firstOpenOffset:    int64.tag(10_001, 12).default(-1).ignorable(),
+        // An Ottla extension: where the leader reads, if the follower is still fsyncing the records from `fetchOffset` on.
+        readOffset:         int64.tag(10_002, 12).default(-1).ignorable(),
       }),
     }),
     forgottenTopicsData: array({
@@ -41,8 +43,8 @@ export const Fetch = api(1, 'Fetch', { versions: [4, 18], flexible: 12, listener
       partitions: array(int32),
     }).since(7).default([]),
     rackId:              string.since(11).default('').ignorable(),
-    // An Ottla extension: adds these partitions to the follower's previous fetch, which is still waiting for data. Sent only to leaders
-    // that have reported `isExtensible`.
+    // An Ottla extension: adds these partitions to the follower's previous fetch, which is still waiting for data, or reports their
+    // fsyncs. Sent only to leaders that have reported `isExtensible`.
     extendsLast:         bool.tag(10_000, 12).default(false).ignorable(),
   },
   response: {
@@ -78,5 +80,7 @@ export const Fetch = api(1, 'Fetch', { versions: [4, 18], flexible: 12, listener
     }).tag(0, 16),
     // An Ottla extension: whether the leader supports `extendsLast`.
     isExtensible:   bool.tag(10_000, 12).default(false).ignorable(),
+    // An Ottla extension: whether the leader supports `readOffset`.
+    readsAhead:     bool.tag(10_001, 12).default(false).ignorable(),
   },
 })

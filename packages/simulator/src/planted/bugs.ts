@@ -106,7 +106,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: FOLLOWER_ROLE,
-        from: '(log.isCaching ? log.writtenOffset : log.syncedOffset) === log.logEndOffset',
+        from: 'this.#durableOffset === log.logEndOffset',
         to: 'this.cut === true && log.syncedOffset === log.logEndOffset',
       },
       {
@@ -205,14 +205,22 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: FOLLOWER_ROLE,
-        from: '(log.isCaching ? log.writtenOffset : log.syncedOffset) === log.logEndOffset',
-        to: 'true',
+        from: 'return log.isCaching ? log.writtenOffset : log.syncedOffset',
+        to: 'return log.logEndOffset',
       },
       {
         file: FOLLOWER_ROLE,
         from: 'return log.isCaching ? log.whenWritten() : log.whenSynced()',
         to: 'return log.whenWritten()',
       },
+    ],
+  },
+  {
+    name: 'read-offset-taken-for-fsynced',
+    focus: 'replication',
+    what: 'A leader acknowledges the records that a follower has fetched, although their fsync has not ended',
+    edits: [
+      { file: REPLICAS, from: 'follower.syncedOffset = syncedOffset', to: 'follower.syncedOffset = fetchOffset' },
     ],
   },
   {

@@ -26,7 +26,10 @@ export interface FetchPartition {
   /** The topic name. It is empty from Fetch version 13 on. */
   readonly topicName: string
   readonly partition: number
+  /** The offset at which the read begins. */
   readonly fetchOffset: number
+  /** A follower's fsynced offset, which is at most `fetchOffset`, the default. */
+  readonly syncedOffset?: number
   readonly maxBytes: number
   readonly currentLeaderEpoch: number
   readonly lastFetchedEpoch: number
@@ -104,6 +107,10 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
 
   get ignoresCommits(): boolean {
     return this.#session.ignoresCommits
+  }
+
+  get isListening(): boolean {
+    return this.#isListening
   }
 
   /** The last time the reader was caught up. While the partition is idle, every fetch in the session advances this time. */

@@ -444,7 +444,10 @@ export class FetchOperation implements PartitionFetch {
       sessionId: session.sessionId,
       responses: this.#responsesOf(included),
     }
-    if (this.isFollower) response.isExtensible = true
+    if (this.isFollower) {
+      response.isExtensible = true
+      response.readsAhead = true
+    }
     this.#hintLeaders(included, response)
     for (const result of included) this.#noteSent(result)
     return response

@@ -74,14 +74,15 @@ export function readPartition(fetch: PartitionFetch, target: SessionPartition, b
 }
 
 /**
- * Adds a partition to the follower's waiting fetch after the follower has fsynced its log. The fetch offset is reported to the leader
+ * Adds a partition to the follower's waiting fetch, or updates it, after an fsync of the follower. The offset is reported to the leader
  * immediately, so that producers need not wait for the next fetch.
  */
 export function extendFetch(fetch: PartitionFetch, target: SessionPartition): void {
   const partition = findAuthorized(fetch, target.requested)
-  if (typeof partition !== 'string' && resultWithoutRead(fetch, target, partition) === null)
-    reportProgress(fetch, target, partition)
-  fetch.request.session.partitions.moved(target)
+  const isValid = typeof partition !== 'string' && resultWithoutRead(fetch, target, partition) === null
+  if (isValid) reportProgress(fetch, target, partition)
+  // A fetch that already waits for this partition has nothing new to read.
+  if (!isValid || !target.isListening) fetch.request.session.partitions.moved(target)
 }
 
 function findAuthorized(fetch: PartitionFetch, requested: FetchPartition): Partition | ErrorName {
@@ -303,13 +304,13 @@ function rangeError({ isLeader }: Partition): ErrorName {
 // The read.
 
 /**
- * Reports the follower's fetch offset to the leader, which may advance the high watermark, because a follower has fsynced everything below
- * that offset. This happens before the read, and only once per request, even if the partition is read repeatedly.
+ * Reports the follower's fsynced offset to the leader, which may advance the high watermark. This happens before the read, and only once
+ * per request, even if the partition is read repeatedly.
  */
 function reportProgress(fetch: PartitionFetch, target: SessionPartition, partition: Partition): void {
   const { follower } = fetch.request
   if (follower === null || fetch.isProgressReported) return
-  const { fetchOffset, logStartOffset } = target.requested
+  const { fetchOffset, syncedOffset, logStartOffset } = target.requested
   if (fetchOffset === logStartOffset) partition.removedTombstones.copyBegins(follower)
   const { sentAfterMs } = fetch.request.session.partitions
   const { replicaId, brokerEpoch } = follower
@@ -317,6 +318,7 @@ function reportProgress(fetch: PartitionFetch, target: SessionPartition, partiti
     replicaId,
     brokerEpoch,
     fetchOffset,
+    syncedOffset,
     logStartOffset,
     sentAfterMs,
     claim: target,

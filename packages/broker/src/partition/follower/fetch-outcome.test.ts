@@ -9,7 +9,7 @@ import {
   leaderRange,
 } from './fetch-outcome.ts'
 
-const POSITION = { fetchOffset: 40, lastFetchedEpoch: 3, logStartOffset: 10, cleanOffset: -1 }
+const POSITION = { fetchOffset: 40, syncedOffset: 40, lastFetchedEpoch: 3, logStartOffset: 10, cleanOffset: -1 }
 const SENT = { currentLeaderEpoch: 5, fetchOffset: 40 }
 const EMPTY = { errorCode: 0, logStartOffset: 10, divergingEpoch: { epoch: -1, endOffset: -1 }, records: null }
 const RECORDS = { records: Buffer.alloc(1) }

@@ -5,6 +5,7 @@ import type { SessionEntry } from './replica-session.ts'
 
 /**
  * - `stale`: the response is ignored, because the partition's leader epoch or log end offset has changed since the request;
+ * - `unsynced`: an error or a divergence, while the log is still being fsynced. The fetch is repeated afterwards;
  * - `out of range`, `moved to tiered storage`: the log is reset to the leader's range;
  * - `rejected`: the log is unchanged, and the fetch is retried after a backoff;
  * - `diverged`: the log is truncated;
@@ -14,6 +15,7 @@ import type { SessionEntry } from './replica-session.ts'
  */
 export type FetchOutcome =
   | 'stale'
+  | 'unsynced'
   | 'out of range'
   | 'moved to tiered storage'
   | 'rejected'
@@ -53,13 +55,15 @@ export function fetchOutcome(
   if (sent?.currentLeaderEpoch !== partition.leaderEpoch) return 'stale'
   const position = partition.followerRole.fetchPosition
   if (sent.fetchOffset !== position.fetchOffset) return 'stale'
+  const hasDiverged = divergingEpoch.epoch >= 0 || divergingEpoch.endOffset >= 0
+  if ((errorCode !== 0 || hasDiverged) && position.syncedOffset < position.fetchOffset) return 'unsynced'
   if (errorCode !== 0) {
     const error = errorName(errorCode)
     if (error === 'OFFSET_OUT_OF_RANGE') return 'out of range'
     const hasMoved = error === 'OFFSET_MOVED_TO_TIERED_STORAGE' && partition.storage.extendsBelowLog
     return hasMoved ? 'moved to tiered storage' : 'rejected'
   }
-  if (divergingEpoch.epoch >= 0 || divergingEpoch.endOffset >= 0) return 'diverged'
+  if (hasDiverged) return 'diverged'
   if (records !== null && records.length > 0) return 'records'
   return logStartOffset > position.logStartOffset ? 'start moved' : 'unchanged'
 }

@@ -23,8 +23,8 @@ export class OutOfSpaceError extends Error {}
 /** The log of a follower, which replicates the leader's log. */
 export interface FollowingLog {
   /**
-   * Whether the log is fsynced up to its end (or written, with `write.caching`). The leader assumes this for every fetch offset,
-   * so the partition may be fetched only while this is true.
+   * Whether the log is fsynced up to its end (or written, with `write.caching`). The partition may be fetched only while this is
+   * true, or during `appendAhead`.
    */
   readonly isSettled: boolean
   /** Resolves when `isSettled` holds for the log's current end. Rejects with LogOfflineError. */
@@ -37,6 +37,11 @@ export interface FollowingLog {
    * LogOfflineError, CorruptMessageError or OutOfSpaceError.
    */
   appendFetched(records: readonly Buffer[], leader: LeaderMarks): Promise<void>
+  /**
+   * Like `appendFetched`, but the next fetch need not wait for the result. Returns null and does nothing unless the replica is in sync, and
+   * the response asks for nothing but an append.
+   */
+  appendAhead(records: Buffer, leader: LeaderMarks): Promise<void> | null
   /** Updates the high watermark from a fetch response without records. */
   observeLeader(leader: LeaderMarks): void
   /**
@@ -71,7 +76,10 @@ export interface LeaderRange extends LeaderHistory {
 }
 
 export interface FetchPosition {
+  /** The log end offset. */
   readonly fetchOffset: number
+  /** The end of the fsynced records, or of the written ones with `write.caching`. Only these count as replicated. */
+  readonly syncedOffset: number
   /** The leader epoch of the last record, or −1 if it is unknown. */
   readonly lastFetchedEpoch: number
   readonly logStartOffset: number

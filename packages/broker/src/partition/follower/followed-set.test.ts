@@ -5,7 +5,7 @@ import type { FollowedPartition } from './followed-partition.ts'
 import { FollowedSet } from './followed-set.ts'
 
 const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAABQ'
-const POSITION = { fetchOffset: 40, lastFetchedEpoch: 3, logStartOffset: 10, cleanOffset: 20 }
+const POSITION = { fetchOffset: 40, syncedOffset: 40, lastFetchedEpoch: 3, logStartOffset: 10, cleanOffset: 20 }
 
 function partitionOf(index: number, { isSettled = true, isThrottled = false, leaderEpoch = 5, position = {} } = {}) {
   return {
@@ -60,7 +60,8 @@ for (const [position, firstOpenOffset] of [
   test(`a fetch reports the position of the log, with the first open offset ${firstOpenOffset}`, () => {
     const { listed } = following([partitionOf(6, { position })]).request()
     const rest = { partition: 6, partitionMaxBytes: 10_000, highWatermark: 30n, currentLeaderEpoch: 5 }
-    assert.deepEqual(listed, [{ ...POSITION, ...rest, firstOpenOffset }])
+    const { syncedOffset: _, ...sent } = POSITION
+    assert.deepEqual(listed, [{ ...sent, ...rest, firstOpenOffset, readOffset: -1 }])
   })
 }
 
@@ -73,7 +74,10 @@ const becomes =
 const appended =
   (isSettled: boolean): Step =>
   (_, { partition }) =>
-    Object.assign(partition.followerRole, { isSettled, fetchPosition: { ...POSITION, fetchOffset: 44 } })
+    Object.assign(partition.followerRole, {
+      isSettled,
+      fetchPosition: { ...POSITION, fetchOffset: 44, syncedOffset: 44 },
+    })
 const changed: Step = (set, first) => set.changed(first)
 const removed: Step = (set, { partition }) => set.remove(partition)
 const replaced =

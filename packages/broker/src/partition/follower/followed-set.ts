@@ -27,14 +27,17 @@ export interface FetchBytes {
 
 /**
  * - `ready`: can be fetched;
- * - `working`: an append or a truncation is in progress;
+ * - `syncing`: can be fetched, although earlier records are still being fsynced;
+ * - `working`: another append or a truncation is in progress;
  * - `resting`: backing off after an error.
  */
-export type FollowedState = 'ready' | 'working' | 'resting'
+export type FollowedState = 'ready' | 'syncing' | 'working' | 'resting'
 
 export interface Followed {
   readonly partition: FollowedPartition
   state: FollowedState
+  /** The latest work, whose end changes the state. */
+  work: Promise<void> | null
 }
 
 export class FollowedSet {
@@ -43,6 +46,7 @@ export class FollowedSet {
   readonly #all = new PartitionMap<Followed>()
   /** Partitions to update before the next fetch. */
   #changed = new Set<Followed>()
+  /** Partitions that are `syncing` or `working`. */
   readonly #working = new Set<Followed>()
   /** Partitions that are ready and throttled. A partition that has received records moves to the end of this set, for fairness. */
   readonly #throttled = new Set<Followed>()
@@ -79,7 +83,7 @@ export class FollowedSet {
     // The leader sends the log start offset only once per fetch session. A reopened log may have lost that offset, so remove the partition
     // and add it back to the session.
     if (this.session.lastSent(partition)?.currentLeaderEpoch === partition.leaderEpoch) this.session.rejoin(partition)
-    const followed: Followed = { partition, state: 'ready' }
+    const followed: Followed = { partition, state: 'ready', work: null }
     this.#all.set(partition.topicId, partition.index, followed)
     this.#changed.add(followed)
   }
@@ -103,8 +107,13 @@ export class FollowedSet {
     followed.state = state
     if (this.get(followed.partition) !== followed) return
     this.#changed.add(followed)
-    if (state === 'working') this.#working.add(followed)
+    if (state === 'syncing' || state === 'working') this.#working.add(followed)
     else this.#working.delete(followed)
+  }
+
+  /** Leaves the partitions that are `syncing` out of the session until their fsyncs end. */
+  stopFetchingAhead(): void {
+    for (const followed of this.#working) this.setState(followed, 'working')
   }
 
   countThrottled(followed: Followed, bytes: number): void {
@@ -117,8 +126,7 @@ export class FollowedSet {
 
   /**
    * Applies all changes to the session. A log may end with unsynced records, which this replica wrote as the leader or fetched from an
-   * earlier leader. Such a partition becomes `working` and is returned. The caller waits for its fsync, because only then is its log end
-   * offset a valid fetch offset.
+   * earlier leader. Such a partition becomes `working` and is returned. The caller waits for its fsync.
    */
   prepareFetch(): Followed[] {
     this.#shareBytes()
@@ -137,8 +145,8 @@ export class FollowedSet {
   }
 
   /**
-   * Divides the response size limit among the partitions, unless `replica.fetch.max.bytes` is set. A follower fetches a partition again
-   * only after it has fsynced the previous records. Each response therefore costs an fsync, and larger responses are more efficient.
+   * Divides the response size limit among the partitions, unless `replica.fetch.max.bytes` is set. Each response costs a follower
+   * that is catching up an fsync, so larger responses are more efficient.
    */
   #shareBytes(): void {
     const { partitionBytesMax, isPartitionBytesMaxGiven, responseBytesMax } = this.#options.settings()
@@ -151,12 +159,13 @@ export class FollowedSet {
 
   #update(followed: Followed): void {
     const { partition, state } = followed
-    if (state === 'ready' && isFetchingThrottled(partition, this.#options.localBrokerId)) {
+    const mayFetch = state === 'ready' || state === 'syncing'
+    if (mayFetch && isFetchingThrottled(partition, this.#options.localBrokerId)) {
       this.#throttled.add(followed)
       return
     }
     this.#throttled.delete(followed)
-    if (state === 'ready') this.session.set(entryOf(partition, this.#bytesMax))
+    if (mayFetch) this.session.set(entryOf(partition, this.#bytesMax))
     else this.session.leaveOut(partition)
   }
 
@@ -182,6 +191,7 @@ function entryOf(partition: FollowedPartition, bytesMax: number): SessionEntry {
   const { topicId, index, leaderEpoch, highWatermark, followerRole } = partition
   const {
     fetchOffset,
+    syncedOffset,
     lastFetchedEpoch,
     logStartOffset,
     cleanOffset,
@@ -194,6 +204,7 @@ function entryOf(partition: FollowedPartition, bytesMax: number): SessionEntry {
     highWatermark,
     bytesMax,
     fetchOffset,
+    syncedOffset,
     lastFetchedEpoch,
     logStartOffset,
     cleanOffset,

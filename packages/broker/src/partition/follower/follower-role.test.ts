@@ -69,11 +69,46 @@ test('a follower fetches from its log end offset only once the log is fsynced', 
   assert.equal(role.isSettled, true)
   assert.deepEqual(role.fetchPosition, {
     fetchOffset: 3,
+    syncedOffset: 3,
     lastFetchedEpoch: 5,
     logStartOffset: 0,
     cleanOffset: -1,
   })
 })
+
+test('a follower that fetches ahead reports only the records whose fsync has ended', async () => {
+  const { parts, host, role, fetched, append } = await fixture()
+  await append(0, 2, 5)
+  parts.disk.holdSyncs()
+  const syncs = [2, 4].map((from) => role.appendAhead(fetched(from, 2, 5), { highWatermark: 2, logStartOffset: 0 })!)
+  await parts.time.settle()
+  assert.deepEqual([role.fetchPosition.fetchOffset, role.fetchPosition.syncedOffset, host.highWatermark], [6, 2, 2])
+  parts.disk.releaseSyncs()
+  await parts.finished(Promise.all(syncs))
+  assert.equal(role.fetchPosition.syncedOffset, 6)
+  await assert.rejects(role.appendAhead(fetched(6, 1, 6), NO_MARKS)!, { error: 'UNKNOWN_LEADER_EPOCH' })
+})
+
+for (const [rule, { records = 2, marks = {}, host: changes = {}, writeCaching = false }] of Object.entries({
+  'its log is empty': { records: 0 },
+  'it lacks committed records': { marks: { highWatermark: 3 } },
+  'the start offset has moved': { marks: { logStartOffset: 1 } },
+  'its disk is full': { host: { admit: () => false } },
+  'its log is being changed': { host: { work: { inFlight: Promise.resolve() } } },
+  'it must lower its clean offset': {
+    marks: { cleanOffset: 1 },
+    host: { removedTombstones: new RemovedTombstones({ endOffset: 9, cleanOffset: 9 }) },
+  },
+  'it waits for no fsync': { writeCaching: true },
+}) as [string, { records?: number; marks?: object; host?: object; writeCaching?: boolean }][]) {
+  test(`a follower does not fetch ahead if ${rule}`, async () => {
+    const { log, host, role, fetched, append } = await fixture({ writeCaching })
+    if (records > 0) await append(0, records, 5)
+    Object.assign(host, changes)
+    assert.equal(role.appendAhead(fetched(records, 2, 5), { ...NO_MARKS, ...marks }), null)
+    assert.equal(log.logEndOffset, records)
+  })
+}
 
 test('with write.caching, a follower fetches from its log end offset without waiting for an fsync', async () => {
   const { parts, role, fetched } = await fixture({ writeCaching: true })
@@ -253,6 +288,7 @@ test('resets the log to the divergence point if the log starts above it', async 
   assert.deepEqual([log.logStartOffset, log.logEndOffset, reported], [2, 2, ['checkpoints 0', 'truncated 2']])
   assert.deepEqual(role.fetchPosition, {
     fetchOffset: 2,
+    syncedOffset: 2,
     lastFetchedEpoch: -1,
     logStartOffset: 2,
     cleanOffset: -1,
@@ -640,7 +676,13 @@ for (const [compacted, endOffset, transactional, firstOpenOffset] of [
     parts.append(log, { count: 2 })
     parts.append(log, { producerId: 7, producerEpoch: 0, baseSequence: 0, transactional })
     host.removedTombstones.copiedFrom({ endOffset, cleanOffset: 0 })
-    const position = { fetchOffset: 3, lastFetchedEpoch: 0, logStartOffset: 0, cleanOffset: compacted ? 0 : -1 }
+    const position = {
+      fetchOffset: 3,
+      syncedOffset: 0,
+      lastFetchedEpoch: 0,
+      logStartOffset: 0,
+      cleanOffset: compacted ? 0 : -1,
+    }
     assert.deepEqual(role.fetchPosition, { ...position, ...(firstOpenOffset && { firstOpenOffset }) })
   })
 }
@@ -692,7 +734,13 @@ for (const [own, leaders, save, expected] of [
 test('a log without leader epochs reports none, and is not taken for an empty log', async () => {
   const { log, role } = await from10To30({ isStartUnknown: true })
   log.leaderEpochs.truncateFromEnd(0)
-  assert.deepEqual(role.fetchPosition, { fetchOffset: 30, lastFetchedEpoch: -1, logStartOffset: 0, cleanOffset: -1 })
+  assert.deepEqual(role.fetchPosition, {
+    fetchOffset: 30,
+    syncedOffset: 30,
+    lastFetchedEpoch: -1,
+    logStartOffset: 0,
+    cleanOffset: -1,
+  })
   assert.equal((await fixture()).role.fetchPosition.lastFetchedEpoch, -1)
 })
 

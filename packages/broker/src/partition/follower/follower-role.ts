@@ -2,9 +2,9 @@
  * The follower role of a partition: appends fetched records, follows the leader's high watermark and log start offset, and truncates
  * records that the leader does not have (KIP-101, KIP-279, KIP-595).
  *
- * A fetcher calls one method at a time for a partition, and waits for the result. After a leader change, a different fetcher takes over,
- * while calls from the previous fetcher may still be running. Log changes are therefore serialized: a change in progress completes first,
- * and a change that a previous leader's fetcher requested is skipped.
+ * A fetcher waits for the result of each call for a partition, except that of `appendAhead`. After a leader change, a different fetcher
+ * takes over, while calls from the previous fetcher may still be running. Log changes are therefore serialized: a change in progress
+ * completes first, and a change that a previous leader's fetcher requested is skipped.
  */
 
 import type { WithProbes } from '@ottla/base/probes'
@@ -83,7 +83,12 @@ export class FollowerRole implements FollowingLog {
 
   get isSettled(): boolean {
     const { log, work } = this.#host
-    return work.inFlight === null && (log.isCaching ? log.writtenOffset : log.syncedOffset) === log.logEndOffset
+    return work.inFlight === null && this.#durableOffset === log.logEndOffset
+  }
+
+  get #durableOffset(): number {
+    const { log } = this.#host
+    return log.isCaching ? log.writtenOffset : log.syncedOffset
   }
 
   settled(): Promise<void> {
@@ -96,7 +101,6 @@ export class FollowerRole implements FollowingLog {
     return log.isCaching ? log.whenWritten() : log.whenSynced()
   }
 
-  /** Requires `isSettled`, so that the log end offset is also the fsynced offset. */
   get fetchPosition(): FetchPosition {
     const { log, storage, removedTombstones, rules } = this.#host
     const fetchOffset = log.logEndOffset
@@ -107,7 +111,7 @@ export class FollowerRole implements FollowingLog {
     // start offset is unknown, because the local log start offset would wrongly pass that check.
     const logStartOffset = storage.isStartUnknown && !isBlank ? 0 : storage.startOffset
     const cleanOffset = rules.compacted ? removedTombstones.cleanOffset : -1
-    const position = { fetchOffset, lastFetchedEpoch, logStartOffset, cleanOffset }
+    const position = { fetchOffset, lastFetchedEpoch, logStartOffset, cleanOffset, syncedOffset: this.#durableOffset }
     if (!rules.compacted || removedTombstones.endOffset === 0) return position
     const firstOpenOffset = nullOnStorageFailure(() => log.producers.firstUnstableOffset) ?? Infinity
     return firstOpenOffset < fetchOffset ? { ...position, firstOpenOffset } : position
@@ -122,6 +126,7 @@ export class FollowerRole implements FollowingLog {
     const bytes = records.reduce((sum, { length }) => sum + length, 0)
     if (bytes > 0 && !this.#host.admit(bytes)) return this.#dropRecords(leader)
     const restarts = this.#startsInsideFirstBatch(records[0], leader)
+    if (restarts && !this.isSettled) return this.settled()
     const wasEmpty = restarts || log.logStartOffset === log.logEndOffset
     if (!wasEmpty && this.#hasHigherCleanOffsetThan(leader))
       return this.#runExclusive(() => this.#lowerCleanOffset(leader.cleanOffset!))
@@ -136,6 +141,22 @@ export class FollowerRole implements FollowingLog {
     if (leader.logStartOffset > this.#host.storage.startOffset) {
       await this.#runExclusive(() => this.#host.advanceLogStart(Math.min(leader.logStartOffset, log.logEndOffset)))
     }
+  }
+
+  appendAhead(records: Buffer, leader: LeaderMarks): Promise<void> | null {
+    const { log, work, storage } = this.#host
+    if (log.isCaching || work.inFlight !== null || log.syncedOffset < leader.highWatermark) return null
+    const isEmpty = Math.max(log.logStartOffset, storage.startOffset) >= log.logEndOffset
+    if (isEmpty || leader.logStartOffset > storage.startOffset || this.#hasHigherCleanOffsetThan(leader)) return null
+    if (!this.#host.admit(records.length)) return null
+    try {
+      this.#appendAll(records)
+      this.observeLeader(leader)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+    this.#host.probes?.reach('follower.appended')
+    return this.#whenDurable()
   }
 
   /** Handles a response whose records do not fit on the disk. The leader's start offset still applies, because it frees space. */

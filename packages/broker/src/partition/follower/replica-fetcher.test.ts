@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'
 import { MemoryNetwork } from '@ottla/base/network'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { BrokerConnection } from '@ottla/client/connection'
 import { FakeBroker } from '@ottla/client/testing/fake-broker.ts'
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -39,6 +40,7 @@ class FollowedLog implements FollowedPartition, FollowingLog {
   highWatermark = 0
   isSettled = true
   end = 5
+  unsyncedCount = 0
   startOffset = 0
   /** The number of times that the fetch position was read. */
   positionReads = 0
@@ -55,7 +57,13 @@ class FollowedLog implements FollowedPartition, FollowingLog {
   get fetchPosition() {
     this.positionReads++
     const { end, startOffset, leaderEpoch } = this
-    return { fetchOffset: end, lastFetchedEpoch: leaderEpoch, logStartOffset: startOffset, cleanOffset: -1 }
+    return {
+      fetchOffset: end,
+      syncedOffset: end - this.unsyncedCount,
+      lastFetchedEpoch: leaderEpoch,
+      logStartOffset: startOffset,
+      cleanOffset: -1,
+    }
   }
 
   async settled(): Promise<void> {
@@ -71,6 +79,14 @@ class FollowedLog implements FollowedPartition, FollowingLog {
     await this.gate
     this.end += count
     this.observeLeader(leader)
+  }
+
+  async appendAhead(records: Buffer): Promise<void> {
+    const count = records.length / BYTES.length
+    this.end += count
+    this.unsyncedCount += count
+    await this.gate
+    this.unsyncedCount -= count
   }
 
   observeLeader({ highWatermark }: LeaderMarks): void {
@@ -287,6 +303,119 @@ test('removes a partition from the fetch session during a slow fsync, and fetche
       .some((one) => one.includes('0@6')),
     `${w.requested()}`,
   )
+})
+
+/** Two logs follow a leader that reads ahead, and that holds each fetch until `respond` is called. */
+async function aheadFixture(t: TestContext) {
+  // The fake leader reads no extension while it holds a fetch.
+  const sent = t.mock.method(BrokerConnection.prototype, 'request').mock
+  const w = await fixture()
+  const logs = [new FollowedLog(0), new FollowedLog(1)] as const
+  let response = deferred<ResponseInputOf<typeof Fetch> | 'hang-up'>()
+  w.leader.on(Fetch, async (request) => {
+    w.requests.push(request)
+    return request.extendsLast ? { sessionId: 7, responses: [] } : await response.promise
+  })
+  /** Returns the requests that follow the step. A partition is shown with its fsynced offset, and its read offset if that differs. */
+  const after = async (step: () => void): Promise<string[]> => {
+    sent.resetCalls()
+    step()
+    await w.time.run(100)
+    const fetches = sent.calls.flatMap(({ arguments: [api, request] }) =>
+      api === Fetch ? [request as FetchRequest] : [],
+    )
+    return fetches.map(({ extendsLast, topics, forgottenTopicsData }) => {
+      const rows = topics.flatMap(({ partitions }) => partitions)
+      const named = rows.map(
+        (row) => `${row.partition}@${row.fetchOffset}${row.readOffset < 0 ? '' : `…${row.readOffset}`}`,
+      )
+      const forgotten = forgottenTopicsData.flatMap(({ partitions }) => partitions.map((index) => `-${index}`))
+      return [extendsLast ? 'extension' : 'fetch', ...named, ...forgotten].join(' ')
+    })
+  }
+  const respond = (row: Row | 'hang-up'): Promise<string[]> =>
+    after(() => {
+      const own = { sessionId: 7, isExtensible: true, readsAhead: true }
+      response.resolve(row === 'hang-up' ? row : { ...own, responses: [responseOf([row])] })
+      response = deferred()
+    })
+  const holdSync = () => {
+    const gate = deferred<void>()
+    logs[0].gate = gate.promise
+    return gate
+  }
+  await after(() => logs.map((log) => w.fetcher.add(log)))
+  return { ...w, logs, after, respond, holdSync }
+}
+
+test('fetches ahead of its fsyncs, and reports each when it ends', async (t) => {
+  await using w = await aheadFixture(t)
+  const first = w.holdSync()
+  assert.deepEqual(await w.respond({ records: BYTES }), ['fetch 0@5…6'])
+  const second = w.holdSync()
+  assert.deepEqual(await w.respond({ records: BYTES }), ['fetch 0@5…7'])
+  assert.deepEqual(await w.after(first.resolve), ['extension 0@6…7'])
+  assert.deepEqual(await w.after(second.resolve), ['extension 0@7'])
+  assert.deepEqual(await w.respond({ records: BYTES }), ['fetch 0@8'], 'A fast fsync needs no extension')
+})
+
+test('fetches ahead by at most replica.fetch.response.max.bytes, and still fetches the other partitions', async (t) => {
+  await using w = await aheadFixture(t)
+  const sync = w.holdSync()
+  assert.deepEqual(await w.respond({ records: Buffer.alloc(10_000) }), ['fetch 0@5…1005'])
+  assert.deepEqual(await w.respond({ records: BYTES }), ['fetch -0'])
+  assert.deepEqual(await w.respond({ partitionIndex: 1, records: BYTES }), ['fetch 1@6'])
+  assert.deepEqual(await w.after(sync.resolve), ['extension 0@1006'])
+  w.holdSync()
+  assert.deepEqual(await w.respond({ records: BYTES }), ['fetch 0@1006…1007'])
+})
+
+test('does not fetch ahead on a new connection, which may lead to an older version', async (t) => {
+  await using w = await aheadFixture(t)
+  w.holdSync()
+  await w.respond({ records: BYTES })
+  assert.deepEqual(await w.respond('hang-up'), ['fetch 1@5'])
+})
+
+test('neither truncates nor resets a log before its fsyncs have ended', async (t) => {
+  for (const row of [{ divergingEpoch: { epoch: 2, endOffset: 3 } }, errorRow('OFFSET_OUT_OF_RANGE')]) {
+    await using w = await aheadFixture(t)
+    const sync = w.holdSync()
+    await w.respond({ records: BYTES })
+    assert.deepEqual(await w.respond(row), ['fetch -0'])
+    assert.deepEqual(await w.after(sync.resolve), ['extension 0@6'])
+    assert.deepEqual(w.logs[0].done, ['settled'])
+  }
+})
+
+test('a log that is reopened during its fsync waits for no idle fetch', async (t) => {
+  await using w = await aheadFixture(t)
+  w.holdSync()
+  await w.respond({ records: BYTES })
+  const reopened = Object.assign(new FollowedLog(0), { end: 6 })
+  assert.deepEqual(await w.after(() => w.fetcher.add(reopened)), ['extension 0@6'])
+  assert.deepEqual(await w.respond({ partitionIndex: 1 }), ['fetch -0'])
+  assert.ok(w.requests.at(-1)!.maxWaitMs < WAIT_MS)
+  assert.deepEqual(await w.respond({ partitionIndex: 1 }), ['fetch 0@6'])
+})
+
+test('waits for its fsyncs while the disk is known to be fast', async (t) => {
+  await using w = await aheadFixture(t)
+  await w.respond({ records: BYTES })
+  const sync = w.holdSync()
+  assert.deepEqual(await w.respond({ records: BYTES }), ['fetch -0'])
+  assert.deepEqual(await w.after(sync.resolve), ['extension 0@7'])
+  await w.time.run(10_000)
+  w.holdSync()
+  assert.deepEqual(await w.respond({ records: BYTES }), ['fetch 0@7…8'])
+})
+
+test('does not report a failed fsync', async (t) => {
+  await using w = await aheadFixture(t)
+  const sync = w.holdSync()
+  for (let count = 0; count < 2; count++) await w.respond({ records: BYTES })
+  assert.deepEqual(await w.after(() => sync.reject(new Error('EIO'))), [])
+  assert.deepEqual(await w.respond({ partitionIndex: 1 }), ['fetch -0'])
 })
 
 test('reuses the response buffer across fetches, and releases it when the leader has no new records', async () => {

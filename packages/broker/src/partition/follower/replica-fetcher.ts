@@ -2,17 +2,19 @@
  * Fetches all partitions that this broker follows from one leader, in a loop with one fetch session, and appends the records. At most one
  * fetch is in flight.
  *
- * The fetch offset reports the follower's fsynced offset to the leader, so a partition is fetched again only after its last append is
- * fsynced. A partition with a slow fsync is removed from the fetch session in the meantime, so that one slow log does not delay the others.
+ * Each fetch reports the follower's fsynced offset to the leader. A replica that is in sync fetches ahead of that offset, so that its next
+ * fsync has records when it begins. Any other partition is fetched again only after its last append is fsynced, and is removed from the
+ * fetch session if that is slow, so that one log does not delay the others.
  * Throttled partitions are removed from the session while the quota is exhausted.
  *
- * Producers with `acks=all` wait until the leader receives the new fetch offset. Therefore, if a partition becomes ready while a fetch is
- * waiting at the leader, a second request adds it to that fetch immediately. This is called extending the fetch.
+ * Producers with `acks=all` wait until the leader receives the new fsynced offset. Therefore, if an fsync ends while a fetch is
+ * waiting at the leader, a second request adds the offset to that fetch immediately. This is called extending the fetch.
  */
 
 import { allocateForReads, type Deferred, deferred, type Random } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { type Network, NetworkError } from '@ottla/base/network'
+import type { WithProbes } from '@ottla/base/probes'
 import { exponentialBackoffMs, pause, type Timer, type Timers } from '@ottla/base/time'
 import { BrokerConnection } from '@ottla/client/connection'
 import { errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
@@ -23,7 +25,7 @@ import { type FetchOutcome, fetchOutcome, isNewTieredReplica, leaderRange } from
 import { type FollowedPartition, OutOfSpaceError } from './followed-partition.ts'
 import { type FetchBytes, type Followed, FollowedSet, type FollowedSetOptions } from './followed-set.ts'
 
-export interface ReplicaFetcherOptions extends FollowedSetOptions {
+export interface ReplicaFetcherOptions extends FollowedSetOptions, WithProbes {
   /** Each fetch carries the broker epoch, so that the leader ignores fetches from an earlier incarnation of this broker (KIP-903). */
   readonly session: BrokerSession
   readonly leaderId: number
@@ -59,6 +61,13 @@ const FETCH_VERSION_MIN = 17
  * fetch.
  */
 const SYNC_WAIT_MS = 10
+/** The same for partitions that fetch ahead. An fsync that ends within this time is reported by the next fetch, which saves a request. */
+const AHEAD_WAIT_MS = 1
+/**
+ * No partition fetches ahead for a while after an append was fsynced in less than `syncMs`. Such a disk is fast, and longer times come from a
+ * busy processor, which the additional requests would slow down further.
+ */
+const FAST_DISK = { syncMs: 2, rememberedMs: 10_000 }
 /**
  * The `maxWaitMs` of a fetch that omits a partition and cannot be extended later. It is short because the omitted partition will
  * soon be ready again.
@@ -118,6 +127,11 @@ export class ReplicaFetcher implements AsyncDisposable {
   #memory = NO_MEMORY
   /** Whether the leader can add partitions to a waiting fetch. Older versions cannot. */
   #takesExtensions = false
+  /** `replica.fetch.response.max.bytes`, or 0 if the leader is of an older version, or has created no fetch session. */
+  #aheadBytesMax = 0
+  /** The bytes of `appendAhead` calls that are not fsynced yet. */
+  #aheadBytes = 0
+  #fastSyncAtMs = Number.NEGATIVE_INFINITY
   /** Whether a fetch is in flight to which partitions can be added. */
   #isExtensible = false
   /**
@@ -239,18 +253,21 @@ export class ReplicaFetcher implements AsyncDisposable {
     // before the connection attempt, this fetch is only a heartbeat (see `#waitUntilReady`).
     if (!this.#prepareFetch() && wasAnyReady) return
     const { session, isAnyWorking, isAnyReady } = this.#followed
+    const request = session.next()
     // The leader closes a fetch session that has no partitions.
     this.#isExtensible = this.#takesExtensions && session.isOpen && isAnyReady && this.#resetCount === 0
-    const isShort = isAnyWorking && !this.#isExtensible
+    const isShort = session.hasUnsent || (isAnyWorking && !this.#isExtensible)
     const maxWaitMs = isShort ? INCOMPLETE_WAIT_MS : this.#options.settings().waitMaxMs
     let response: FetchResponse
     try {
-      response = await this.#request(connection, { ...session.next(), maxWaitMs })
+      response = await this.#request(connection, { ...request, maxWaitMs })
     } finally {
-      this.#isExtensible = false
+      this.#endExtensions()
     }
     this.responseCount++
     this.#takesExtensions = response.isExtensible
+    this.#aheadBytesMax =
+      response.readsAhead && response.sessionId !== 0 ? this.#options.settings().responseBytesMax : 0
     if (response.errorCode !== 0) {
       // The leader has evicted the session, or never created it, so the next request is a full fetch.
       session.reset()
@@ -289,9 +306,12 @@ export class ReplicaFetcher implements AsyncDisposable {
    * against the request directly before its append, so it may change between two turns as it may while the fetch is in flight.
    */
   async #handleResponse(response: FetchResponse): Promise<void> {
-    const { timers } = this.#options
+    const { timers, clock, probes } = this.#options
+    const rememberedMs = probes?.knob('follower.fast-disk-ms') ?? FAST_DISK.rememberedMs
+    const isDiskFast = clock.monotonicMs() - this.#fastSyncAtMs < rememberedMs
     let enough: Deferred<void> | null = null
     let workingCount = 0
+    let waitMs = SYNC_WAIT_MS
     const finished = (): void => {
       if (--workingCount === 0) enough?.resolve()
     }
@@ -303,18 +323,39 @@ export class ReplicaFetcher implements AsyncDisposable {
         if (followed === undefined) continue
         this.#followed.changed(followed)
         const outcome = fetchOutcome(followed.partition, this.#followed.session.lastSent(name), one)
-        const work = this.#handlePartition(followed, one, outcome)
+        const sync = outcome === 'records' ? this.#appendAhead(followed, one) : null
+        const work = sync ?? this.#handlePartition(followed, one, outcome)
         if (work === null) continue
-        this.#followed.setState(followed, 'working')
+        const isAhead = sync !== null && !isDiskFast
+        if (isAhead) waitMs = AHEAD_WAIT_MS
+        this.#followed.setState(followed, isAhead ? 'syncing' : 'working')
         workingCount++
         this.#finish(followed, work, finished)
       }
     }
     if (workingCount === 0) return
     enough = deferred()
-    const timer = timers.after(SYNC_WAIT_MS, enough.resolve)
+    const timer = timers.after(waitMs, enough.resolve)
     await enough.promise
     timer.cancel()
+  }
+
+  /** Appends the records and returns their fsync, if the partition can be fetched again meanwhile. Otherwise does nothing. */
+  #appendAhead(followed: Followed, response: PartitionResponse): Promise<void> | null {
+    const bytes = response.records!.length
+    if (this.#aheadBytes + bytes > this.#aheadBytesMax) return null
+    const sync = followed.partition.followerRole.appendAhead(response.records!, response)
+    if (sync === null) return null
+    this.#followed.countThrottled(followed, bytes)
+    this.#aheadBytes += bytes
+    const { clock } = this.#options
+    const beganMs = clock.monotonicMs()
+    const release = (): void => {
+      this.#aheadBytes -= bytes
+      if (clock.monotonicMs() - beganMs < FAST_DISK.syncMs) this.#fastSyncAtMs = beganMs
+    }
+    void sync.then(release, release)
+    return sync
   }
 
   /** Handles the fetch response for one partition. Returns null if it starts no asynchronous work. */
@@ -328,6 +369,8 @@ export class ReplicaFetcher implements AsyncDisposable {
     switch (outcome) {
       case 'stale':
         return null
+      case 'unsynced':
+        return partition.followerRole.settled()
       case 'out of range':
       case 'moved to tiered storage':
       case 'rejected':
@@ -419,14 +462,18 @@ export class ReplicaFetcher implements AsyncDisposable {
     return found.offset
   }
 
-  /** Makes the partition ready when its work ends, or after a backoff if the work fails. */
+  /** Makes the partition ready when its latest work ends, or after a backoff if that fails. Earlier work only has an offset to report. */
   #finish(followed: Followed, work: Promise<void>, finished?: () => void): void {
+    followed.work = work
     const ready = (): void => {
-      this.#followed.setState(followed, 'ready')
+      if (followed.work === work) this.#followed.setState(followed, 'ready')
+      else this.#followed.changed(followed)
       this.#noteReady()
       finished?.()
     }
     void work.then(ready, (error: unknown) => {
+      // Appends that share an fsync also share its failure.
+      if (followed.work !== work || followed.state === 'resting') return finished?.()
       this.#followed.setState(followed, 'resting')
       this.#logFailure(followed.partition, error)
       return this.#sleep(this.#options.settings().backoffMs).then(ready)
@@ -443,10 +490,21 @@ export class ReplicaFetcher implements AsyncDisposable {
 
   readonly #extendFetches = (): void => {
     this.#isExtending = this.#isExtensible && this.#extendFetch()
-    if (this.#isExtending) this.#extensionPause = this.#options.timers.after(EXTENSION_PAUSE_MS, this.#extendFetches)
+    this.#extensionPause = this.#isExtending
+      ? this.#options.timers.after(EXTENSION_PAUSE_MS, this.#extendFetches)
+      : null
   }
 
-  /** Returns whether any partition was added. */
+  /** The pause after an extension ends with its fetch, so that it does not delay the report of the next fsync. */
+  #endExtensions(): void {
+    this.#isExtensible = false
+    if (this.#extensionPause === null) return
+    this.#extensionPause.cancel()
+    this.#extensionPause = null
+    this.#isExtending = false
+  }
+
+  /** Returns whether any partition was added or updated. */
   #extendFetch(): boolean {
     this.#prepareFetch()
     const extension = this.#followed.session.extension()
@@ -474,6 +532,8 @@ export class ReplicaFetcher implements AsyncDisposable {
     if (address === undefined) throw new Error(`Broker ${this.#options.leaderId} has no inter-broker listener`)
     const { network, clock, timers, localBrokerId, leaderId } = this.#options
     this.#followed.session.reset()
+    // The leader may have restarted with an older version.
+    this.#followed.stopFetchingAhead()
     this.#takesExtensions = false
     this.#connection = await BrokerConnection.open({
       ...address,

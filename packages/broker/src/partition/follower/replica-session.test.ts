@@ -9,6 +9,7 @@ const entry = (index: number, fetchOffset: number): SessionEntry => ({
   index,
   currentLeaderEpoch: 3,
   fetchOffset,
+  syncedOffset: fetchOffset,
   lastFetchedEpoch: 3,
   logStartOffset: 0,
   cleanOffset: -1,
@@ -83,4 +84,26 @@ test('a partition is not listed again only because its high watermark has change
   nextRequest(session, entry(0, 5))
   session.handleResponse(9)
   assert.deepEqual(nextRequest(session, { ...entry(0, 5), highWatermark: 5 }).named, [])
+})
+
+test('an extension reports a new fsynced offset, and never moves the position of the fetch in flight', () => {
+  const ahead = (index: number): SessionEntry => ({ ...entry(index, 9), syncedOffset: 5 })
+  const rows: [change: Partial<SessionEntry>, expected: number[][] | undefined][] = [
+    [{}, undefined],
+    [{ syncedOffset: 7 }, [[1, 7, 9]]],
+    [{ syncedOffset: 9 }, [[1, 9, -1]]],
+    [{ syncedOffset: 9, fetchOffset: 10 }, undefined],
+    [{ syncedOffset: 9, currentLeaderEpoch: 4 }, undefined],
+  ]
+  for (const [change, expected] of rows) {
+    const session = new ReplicaSession()
+    nextRequest(session, ahead(0), ahead(1))
+    session.handleResponse(9)
+    session.set({ ...ahead(1), ...change })
+    const listed = session.extension()?.topics?.[0]?.partitions
+    assert.deepEqual(
+      listed?.map(({ partition, fetchOffset, readOffset }) => [partition, fetchOffset, readOffset]),
+      expected,
+    )
+  }
 })

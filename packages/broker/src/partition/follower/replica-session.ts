@@ -55,6 +55,11 @@ export class ReplicaSession {
     return this.#id !== 0
   }
 
+  /** Directly after `next`: whether that request removes a partition which the following one adds back. */
+  get hasUnsent(): boolean {
+    return this.#changed.size > 0
+  }
+
   /** Sets the partition's entry for the following requests. */
   set(entry: SessionEntry): void {
     const slot = this.#slotOf(entry)
@@ -102,13 +107,19 @@ export class ReplicaSession {
 
   /**
    * Returns the session fields of a request that extends the fetch in flight, or null if there is nothing to add. The request lists only
-   * partitions that are not in the leader's session yet: the other entries must not change, because the response to the fetch in flight is
-   * validated against them (`lastSent`).
+   * partitions that are not in the leader's session yet, and those with a new fsynced offset. No entry may change its position, because the
+   * response to the fetch in flight is validated against it (`lastSent`).
    */
   extension(): SessionRequest | null {
     assert(this.isOpen, 'Only an open fetch session can be extended')
-    const added = [...this.#changed].filter(({ desired, sent }) => desired !== null && sent === null)
-    return added.length === 0 ? null : this.#buildRequest(added)
+    const added = [...this.#changed].filter(mayExtend)
+    if (added.length === 0) return null
+    // Only a new fetch may remove a partition, so one that must rejoin just reports its fsync for now.
+    const rejoining = added.filter(({ isRejoining, sent }) => isRejoining && sent !== null)
+    for (const slot of rejoining) slot.isRejoining = false
+    const request = this.#buildRequest(added)
+    for (const slot of rejoining) this.rejoin(slot)
+    return request
   }
 
   #buildRequest(slots: Iterable<Slot>): SessionRequest {
@@ -161,13 +172,22 @@ export class ReplicaSession {
   }
 }
 
+function mayExtend({ desired, sent }: Slot): boolean {
+  if (desired === null || sent === null) return desired !== null
+  const isSamePosition =
+    sent.fetchOffset === desired.fetchOffset && sent.currentLeaderEpoch === desired.currentLeaderEpoch
+  return isSamePosition && sent.syncedOffset < desired.syncedOffset
+}
+
 function requestedPartition(entry: SessionEntry): FetchTopics[number]['partitions'][number] {
   return {
     partition: entry.index,
     partitionMaxBytes: entry.bytesMax,
     highWatermark: BigInt(entry.highWatermark),
     currentLeaderEpoch: entry.currentLeaderEpoch,
-    fetchOffset: entry.fetchOffset,
+    // Every release takes `fetchOffset` for fsynced, so a leader that ignored `readOffset` would only send some records twice.
+    fetchOffset: entry.syncedOffset,
+    readOffset: entry.fetchOffset > entry.syncedOffset ? entry.fetchOffset : -1,
     lastFetchedEpoch: entry.lastFetchedEpoch,
     logStartOffset: entry.logStartOffset,
     cleanOffset: entry.cleanOffset,
@@ -180,6 +200,7 @@ function isSame(sent: SessionEntry | null, entry: SessionEntry): boolean {
   return (
     sent !== null &&
     sent.fetchOffset === entry.fetchOffset &&
+    sent.syncedOffset === entry.syncedOffset &&
     sent.currentLeaderEpoch === entry.currentLeaderEpoch &&
     sent.lastFetchedEpoch === entry.lastFetchedEpoch &&
     sent.logStartOffset === entry.logStartOffset &&

@@ -450,3 +450,32 @@ test('an ISR change leaves the progress of the remaining members, of which the m
   assert.equal(leader.proposeWithoutLagging({ leaderEndOffset: 200, nowMs: 4000, lagMaxMs: 2000 }), null)
   assert.deepEqual(leader.followersWith(150), [3, 2])
 })
+
+test('records that a follower has only fetched neither advance the high watermark nor admit it to the ISR', () => {
+  const leader = term([1, 2])
+  const fetch = { fetchOffset: 100, logStartOffset: 0, leaderEndOffset: 100, nowMs: 0 }
+  leader.observeFetch({ ...fetch, replicaId: 2, brokerEpoch: 12, syncedOffset: 70 })
+  leader.observeFetch({ ...fetch, replicaId: 3, brokerEpoch: 13, syncedOffset: 69 })
+  assert.equal(leader.highWatermark(written(100), 1), 70)
+  assert.equal(leader.mayJoin(3, own(70), alive), false)
+})
+
+test('a follower that always fetches ahead stays in the ISR only if it receives and fsyncs the records in time', () => {
+  // The leader appends a record each millisecond. A fetch arrives every 10 ms, and the report of an fsync crosses its response.
+  const rows: [fetchedAt: (ms: number) => number, syncedAt: (ms: number) => number, isInSync: boolean][] = [
+    [(ms) => ms, (ms) => ms - 50, true],
+    [(ms) => ms - 10, (ms) => ms - 50, true],
+    [(ms) => ms, () => 50, false],
+    [(ms) => ms - 20, (ms) => ms - 50, false],
+  ]
+  for (const [fetchedAt, syncedAt, isInSync] of rows) {
+    const leader = term([1, 2])
+    for (let ms = 100; ms < 2000; ms += 10) {
+      const fetch = { replicaId: 2, brokerEpoch: 12, logStartOffset: 0, fetchOffset: fetchedAt(ms) }
+      for (const nowMs of [ms, ms + 5])
+        leader.observeFetch({ ...fetch, syncedOffset: syncedAt(nowMs), leaderEndOffset: nowMs, nowMs })
+    }
+    const shrink = leader.proposeWithoutLagging({ leaderEndOffset: 2000, nowMs: 2000, lagMaxMs: 200 })
+    assert.equal(shrink === null, isInSync, `${fetchedAt}, ${syncedAt}`)
+  }
+})

@@ -3,7 +3,7 @@
  * Each leader epoch has its own instance, so a follower's progress in an earlier epoch is ignored.
  *
  * Acknowledged records are durable (ARCHITECTURE.md, decision 5): the high watermark passes a batch once it is fsynced on each replica in
- * the ISR. A follower's fetch offset is its fsynced offset. On the leader, a written but unsynced batch also qualifies if it has acks 0 or
+ * the ISR. A follower's fetch reports its fsynced offset. On the leader, a written but unsynced batch also qualifies if it has acks 0 or
  * 1, or the topic has `write.caching=true`, provided that no unsynced `acks=all` batch or unsynced record of an earlier epoch precedes it.
  *
  * Until the controller has confirmed an ISR change, a record must be on all replicas of both the old and the proposed ISR (Kafka's maximal
@@ -28,8 +28,10 @@ export interface FollowerFetch {
   readonly replicaId: number
   /** The follower's broker epoch. A fetch from an earlier incarnation may arrive late (KIP-903). */
   readonly brokerEpoch: number
-  /** The follower's fsynced offset. */
+  /** The follower's log end offset. */
   readonly fetchOffset: number
+  /** The follower's fsynced offset. It is below `fetchOffset`, the default, while the follower fetches ahead of its fsync. */
+  readonly syncedOffset?: number | undefined
   readonly logStartOffset: number
   /** The leader's log end offset when the fetch was read. */
   readonly leaderEndOffset: number
@@ -84,6 +86,7 @@ export interface LeaderEpochStateOptions {
 interface Follower {
   /** −1 if the follower has not fetched in this leader epoch. */
   syncedOffset: number
+  fetchOffset: number
   /** A follower joins the ISR only with the leader's log start offset, or deleted records would reappear if it were elected. */
   logStartOffset: number
   /** Identifies the process that has fetched, so that its progress is not credited to a successor with an empty disk (KIP-903). */
@@ -98,6 +101,10 @@ interface Follower {
   sentAfterMs: number
   /** The leader's log end offset at the follower's last fetch; Infinity before the first valid fetch. */
   lastLeaderEndOffset: number
+  /** When the leader's log ended at `lastLeaderEndOffset`. */
+  lastLeaderEndMs: number
+  /** The follower counts as caught up at this time, once it has fsynced up to this offset. */
+  unsyncedCatchUp: { readonly offset: number; readonly ms: number } | null
   /** When the follower last made progress. */
   progressedMs: number
 }
@@ -207,19 +214,21 @@ export class LeaderEpochState {
   observeFetch(fetch: FollowerFetch): 'moved' | 'as before' | 'rejected' {
     const follower = this.#followers.get(fetch.replicaId)
     if (follower === undefined || fetch.brokerEpoch < follower.brokerEpoch) return 'rejected'
-    const isMoved = follower.syncedOffset !== fetch.fetchOffset || follower.logStartOffset !== fetch.logStartOffset
-    const hasLessThanBefore = fetch.fetchOffset < follower.syncedOffset
+    const { fetchOffset, syncedOffset = fetchOffset } = fetch
+    assert(syncedOffset <= fetchOffset, "A follower's fsynced offset must not exceed its log end offset")
+    const isMoved = follower.syncedOffset !== syncedOffset || follower.logStartOffset !== fetch.logStartOffset
+    const hasLessThanBefore = fetchOffset < follower.fetchOffset
     if (fetch.brokerEpoch !== follower.brokerEpoch || hasLessThanBefore) forgetCatchUp(follower)
-    const reachedEndMs = reachedEndMsOf(follower, fetch)
+    const reachedEndMs = noteCatchUp(follower, fetch, syncedOffset)
     follower.caughtUpMs = Math.max(caughtUpMsOf(follower), reachedEndMs)
     follower.reachedEndMs = Math.max(follower.reachedEndMs, reachedEndMs)
     follower.sentAfterMs = Math.max(sentAfterMsOf(follower), fetch.sentAfterMs ?? Number.NEGATIVE_INFINITY)
     follower.claim = fetch.claim
-    follower.syncedOffset = fetch.fetchOffset
+    follower.syncedOffset = syncedOffset
+    follower.fetchOffset = fetchOffset
     follower.logStartOffset = fetch.logStartOffset
     follower.brokerEpoch = fetch.brokerEpoch
     follower.lastFetchMs = fetch.nowMs
-    follower.lastLeaderEndOffset = fetch.leaderEndOffset
     if (isMoved) follower.progressedMs = fetch.nowMs
     return isMoved ? 'moved' : 'as before'
   }
@@ -464,10 +473,33 @@ function caughtUpMsOf({ caughtUpMs, claim }: Follower): number {
   return claim === undefined ? caughtUpMs : Math.max(caughtUpMs, claim.caughtUpMs)
 }
 
-/** Returns the latest time at which the follower was caught up, as implied by this fetch; −Infinity if the fetch implies no such time. */
-function reachedEndMsOf(follower: Follower, { fetchOffset, leaderEndOffset, nowMs }: FollowerFetch): number {
+/**
+ * Returns the latest time at which the follower was caught up, as implied by this fetch; −Infinity if the fetch implies no such time. Under a
+ * steady load, a follower that fetches ahead has never fsynced all that it has received, so a catch-up counts when its fsync is reported.
+ */
+function noteCatchUp(follower: Follower, fetch: FollowerFetch, syncedOffset: number): number {
+  const { fetchOffset } = fetch
+  const receivedMs = receivedEndMsOf(follower, fetch)
+  // The report of an fsync may cross a response. The follower cannot have received what was appended after that response.
+  const isOnlyReport = fetchOffset === follower.fetchOffset && syncedOffset > follower.syncedOffset
+  if (!isOnlyReport) {
+    follower.lastLeaderEndOffset = fetch.leaderEndOffset
+    follower.lastLeaderEndMs = fetch.nowMs
+  }
+  let syncedMs = Number.NEGATIVE_INFINITY
+  if (follower.unsyncedCatchUp !== null && follower.unsyncedCatchUp.offset <= syncedOffset) {
+    syncedMs = follower.unsyncedCatchUp.ms
+    follower.unsyncedCatchUp = null
+  }
+  if (syncedOffset === fetchOffset) return Math.max(syncedMs, receivedMs)
+  if (Number.isFinite(receivedMs)) follower.unsyncedCatchUp ??= { offset: fetchOffset, ms: receivedMs }
+  return syncedMs
+}
+
+/** Kafka's rule: the follower has all that the leader has now, or all that it had at the previous fetch. */
+function receivedEndMsOf(follower: Follower, { fetchOffset, leaderEndOffset, nowMs }: FollowerFetch): number {
   if (fetchOffset >= leaderEndOffset) return nowMs
-  return fetchOffset >= follower.lastLeaderEndOffset ? follower.lastFetchMs : Number.NEGATIVE_INFINITY
+  return fetchOffset >= follower.lastLeaderEndOffset ? follower.lastLeaderEndMs : Number.NEGATIVE_INFINITY
 }
 
 /** A follower that has restarted, lost its log, or left the ISR must catch up again before the high watermark waits for it. */
@@ -475,10 +507,23 @@ function forgetCatchUp(follower: Follower | undefined): void {
   if (follower === undefined) return
   follower.reachedEndMs = Number.NEGATIVE_INFINITY
   follower.lastLeaderEndOffset = Number.POSITIVE_INFINITY
+  follower.unsyncedCatchUp = null
 }
 
 function freshFollower(nowMs: number): Follower {
-  const fresh = { syncedOffset: -1, logStartOffset: -1, brokerEpoch: -1, caughtUpMs: nowMs, lastFetchMs: nowMs }
-  const unseen = { reachedEndMs: Number.NEGATIVE_INFINITY, lastLeaderEndOffset: Number.POSITIVE_INFINITY }
-  return { ...fresh, ...unseen, sentAfterMs: Number.NEGATIVE_INFINITY, claim: undefined, progressedMs: nowMs }
+  return {
+    syncedOffset: -1,
+    fetchOffset: -1,
+    logStartOffset: -1,
+    brokerEpoch: -1,
+    caughtUpMs: nowMs,
+    reachedEndMs: Number.NEGATIVE_INFINITY,
+    claim: undefined,
+    lastFetchMs: nowMs,
+    sentAfterMs: Number.NEGATIVE_INFINITY,
+    lastLeaderEndOffset: Number.POSITIVE_INFINITY,
+    lastLeaderEndMs: nowMs,
+    unsyncedCatchUp: null,
+    progressedMs: nowMs,
+  }
 }

@@ -347,13 +347,13 @@ export class LeaderRole {
   }
 
   /**
-   * Records a follower's fetch, which confirms that it has fsynced everything below its fetch offset. The high watermark may advance, and
+   * Records a follower's fetch, which confirms that it has fsynced everything below `syncedOffset`. The high watermark may advance, and
    * the follower may join the ISR. Returns false if the sender is not a replica, or is an earlier incarnation of a replica.
    */
   observeFollower(progress: FollowerProgress): boolean {
     const epochState = this.#epochState
     // Copy the fields one by one, because a spread is slow and this runs for each partition of each replica fetch.
-    const { replicaId, brokerEpoch, fetchOffset, logStartOffset, sentAfterMs, claim } = progress
+    const { replicaId, brokerEpoch, fetchOffset, syncedOffset, logStartOffset, sentAfterMs, claim } = progress
     const leaderEndOffset = this.#log.logEndOffset
     const nowMs = this.#ports.clock.monotonicMs()
     // A DeleteRecords request waits for the followers' start offsets, and is woken with their fetches.
@@ -362,6 +362,7 @@ export class LeaderRole {
       replicaId,
       brokerEpoch,
       fetchOffset,
+      syncedOffset,
       logStartOffset,
       sentAfterMs,
       claim,

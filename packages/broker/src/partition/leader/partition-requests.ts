@@ -111,6 +111,8 @@ export interface FollowerProgress {
   readonly replicaId: number
   readonly brokerEpoch: number
   readonly fetchOffset: number
+  /** See `FollowerFetch`. */
+  readonly syncedOffset?: number | undefined
   readonly logStartOffset: number
   /** See `ImpliedProgress`. */
   readonly sentAfterMs?: number

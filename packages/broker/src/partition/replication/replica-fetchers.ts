@@ -18,7 +18,7 @@ export const CHECKS_PER_SESSION = 9
  */
 const UNRESPONSIVE_CHECKS = 8
 
-type Ports = Pick<ReplicaFetcherOptions, 'network' | 'clock' | 'timers' | 'random' | 'logger' | 'quota'>
+type Ports = Pick<ReplicaFetcherOptions, 'network' | 'clock' | 'timers' | 'random' | 'logger' | 'quota' | 'probes'>
 
 export interface ReplicaFetchersOptions extends Ports {
   readonly brokerId: number
@@ -94,6 +94,7 @@ export class ReplicaFetchers implements AsyncDisposable {
     if (known !== undefined) return known
     const { brokerId, session, image, config, onRefused, network, clock, timers, random, logger, quota } = this.#options
     const fetcher = new ReplicaFetcher({
+      probes: this.#options.probes,
       network,
       clock,
       timers,
