@@ -56,3 +56,13 @@ test(
     assert.match(await ottla(`${DELETE} end`, { code: 1 }), /AT\n1 4 0 4\nottla: planted\n$/)
   }),
 )
+
+test(
+  'says that the outcome is unknown if a leader stops before its response',
+  onTwoBrokers(async (it) => {
+    await it.fill('a')
+    it.faults.loseResponse(DeleteRecords, it.stopSecond)
+    const output = await commandLine(it)(`${DELETE} end --partitions 1`, { code: 1 })
+    assert.match(output, /^The outcome is unknown for a-1: records may have been deleted\.\nottla: /)
+  }),
+)

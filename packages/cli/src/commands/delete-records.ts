@@ -43,6 +43,9 @@ export async function deleteBefore(
   await show(context, result.done, options)
   if (options.json !== true && result.done.some(({ start, before, end }) => start < before && before < end))
     context.streams.writeError(SPACE_NOTE)
+  const unknown = result.failed.filter(({ mayBeDone }) => mayBeDone).map(({ part }) => `${topic}-${part.partition}`)
+  if (unknown.length > 0)
+    context.streams.writeError(`The outcome is unknown for ${unknown.join(', ')}: records may have been deleted.\n`)
   throwFirst([...errorsOf(result), ...errorsOf(plan)])
 }
 

@@ -52,6 +52,7 @@ test('a deletion of records needs every partition, in its preview and in its res
   for (const [offsets, topicId, response, starts] of [
     [[1, -1], id, /^400 /, '0,0'],
     [[1, 1], 'earlier', /^409 PLAN_IS_OLD [^;]*recreated in the meantime$/, '0,0'],
+    [[2, 0, 0], id, /^404 UNKNOWN_TOPIC_OR_PARTITION .*\nDone: a-1\. Failed: a-2, a-0$/, '0,0'],
     [[1, 2], id, /^409 OFFSET_OUT_OF_RANGE .*\nDone: a-0\. Failed: a-1$/, '1,0'],
     [[0, 1], undefined, /^204$/, '1,1'],
   ] as const) {
@@ -59,6 +60,11 @@ test('a deletion of records needs every partition, in its preview and in its res
     assert.match(await send('POST /topics/a/deletions', { plan, topicId }), response)
     assert.equal((await topic()).partitionList.map(({ start }) => start).join(), starts)
   }
+  faults.loseResponse(DeleteRecords, async () => faults.reject(DeleteRecords))
+  assert.equal(
+    await send('POST /topics/a/deletions', { plan: [{ partition: 0, before: 1 }] }),
+    '500 - planted.\nOutcome unknown: a-0',
+  )
   faults.reject(ListOffsets)
   assert.match(await send('GET /topics/a/deletions?before=1'), /^500 - planted\.\nTo delete records only from/)
 })

@@ -14,11 +14,13 @@ export async function requireComplete<Part>(
     throw failureOf([error])
   })
   if (failed.length === 0) return done
-  const summary = `Done: ${listed(done.map(nameOf), ', ')}. Failed: ${listed(
-    failed.map(({ part }) => nameOf(part)),
-    ', ',
-  )}`
-  throw failureOf(errorsOf({ failed }), done.length === 0 ? undefined : summary)
+  const unknown = failed.filter(({ mayBeDone }) => mayBeDone).map(({ part }) => part)
+  const notDone = failed.filter(({ mayBeDone }) => !mayBeDone).map(({ part }) => part)
+  const summary = Object.entries({ Done: done, Failed: notDone, 'Outcome unknown': unknown })
+    .filter(([, parts]) => parts.length > 0)
+    .map(([label, parts]) => `${label}: ${listed(parts.map(nameOf), ', ')}`)
+    .join('. ')
+  throw failureOf(errorsOf({ failed }), done.length + unknown.length === 0 ? undefined : summary)
 }
 
 /** The first error determines the status and the code. The summary has a line of its own, which a page keeps if it translates the code. */

@@ -8,6 +8,8 @@ export interface ChangeOptions {
 export interface Failure<Part> {
   readonly part: Part
   readonly error: Error
+  /** Set by a deletion of records if an attempt has had an unknown outcome. */
+  readonly mayBeDone?: boolean
 }
 
 /** Each part is in exactly one of the lists. A part with an unknown outcome has failed. The change has succeeded only if none has failed. */

@@ -130,6 +130,17 @@ for (const [event, act, result, starts] of CASES) {
 }
 
 test(
+  'the outcome is unknown if a leader stops before its response, but not if it had stopped before the request',
+  onTwoBrokers(async ({ client, fill, faults, stopSecond }) => {
+    await fill('a')
+    const plan = await planRecordDeletion(client, 'a', { before: END, partitions: [1] })
+    faults.loseResponse(DeleteRecords, stopSecond)
+    for (const expected of [true, false])
+      assert.equal((await executeRecordDeletion(client, plan)).failed[0]?.mayBeDone, expected)
+  }),
+)
+
+test(
   'a retry spares a topic that was recreated after the first attempt',
   onTwoBrokers(async ({ client, fill, recreate, faults, starts }) => {
     await fill('a')

@@ -7,7 +7,7 @@ import { deleteRecords, describeTopics, type OffsetSpec, type TopicDescription }
 import { inParallel } from '../in-parallel.ts'
 import { offsetsWherePossible } from '../offsets/partition-offsets.ts'
 import { type ChangeOptions, type ChangeResult, type Failure, resultOf, StalePlanError } from './change-result.ts'
-import { retryChange } from './retry-change.ts'
+import { leavesOutcomeUnknown, retryChange } from './retry-change.ts'
 
 interface Deletion {
   readonly partition: number
@@ -85,12 +85,23 @@ export async function executeRecordDeletion<Row extends Deletion>(
   const { topic, topicId = currentId } = plan
   const leaders = new Map(partitions.map(({ partition, leader }) => [partition, leader]))
   const byLeader = Map.groupBy(plan.deletions, ({ partition }) => leaders.get(partition))
-  const outcomes = await inParallel([...byLeader.values()], (deletions) =>
-    retryChange(client, () => deleteOnce(client, { topic, topicId, deletions }, options), options).catch(
-      (error: Error) => deletions.map((part) => ({ part, error })),
-    ),
-  )
-  return resultOf(outcomes.flat().sort((a, b) => a.part.partition - b.part.partition))
+  const retried = new Set<Row>()
+  const outcomes = await inParallel([...byLeader.values()], (deletions) => {
+    const attempt = (mayBeDone: boolean) => {
+      if (mayBeDone) for (const row of deletions) retried.add(row)
+      return deleteOnce(client, { topic, topicId, deletions }, options)
+    }
+    return retryChange(client, attempt, options).catch((error: Error) => deletions.map((part) => ({ part, error })))
+  })
+  const { done, failed } = resultOf<Row>(outcomes.flat().sort((a, b) => a.part.partition - b.part.partition))
+  // The first failure determines the status or the exit code. As in `deleteRecords`, a missing partition or leader comes first.
+  const hasLeader = ({ part }: Failure<Row>): boolean => (leaders.get(part.partition) ?? -1) >= 0
+  return {
+    done,
+    failed: failed
+      .map((one) => ({ ...one, mayBeDone: retried.has(one.part) || leavesOutcomeUnknown(one.error) }))
+      .sort((a, b) => Number(hasLeader(a)) - Number(hasLeader(b))),
+  }
 }
 
 async function deleteOnce<Row extends Deletion>(

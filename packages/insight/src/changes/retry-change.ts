@@ -29,7 +29,7 @@ export async function retryChange<T>(
     throw new UnknownOutcome(result)
   }
   const canRetry = (error: unknown): boolean => {
-    const isLost = isLostConnection(error) || error instanceof UnknownOutcome || isUnknown(error)
+    const isLost = leavesOutcomeUnknown(error)
     if (isLost) lost ??= error
     return lost !== null && (isLost || isRetriable(error)) && signal?.aborted !== true
   }
@@ -42,6 +42,10 @@ export async function retryChange<T>(
     // was changed.
     throw lost !== null && !(lost instanceof UnknownOutcome) && isRetriable(error) ? lost : error
   }
+}
+
+export function leavesOutcomeUnknown(error: unknown): boolean {
+  return isLostConnection(error) || error instanceof UnknownOutcome || isUnknown(error)
 }
 
 class UnknownOutcome extends Error {
