@@ -233,6 +233,33 @@ for (const [starts, stop, expected] of [
     }))
 }
 
+test('with automatic commits, a buffer that onAssigned resets survives a stop of forEach', (t) =>
+  runApplication(async (application) => {
+    const { mock } = t.mock.method(process, 'emitWarning', () => {})
+    const stop = { start: 'nothing', conduct: 'finishes', resets: true, options: AUTO } as const
+    const results = await resultsAfter(application, { ...stop, topic: 't' })
+    assert.match(`${mock.calls.at(-1)?.arguments[0]}`, /aborted handler of .* offset 2 /)
+    t.todo('A repeated call of onAssigned can discard a buffer or start over')
+    assert.match(results, /^0,1,2,(2,)?3$/)
+  }))
+
+test('an application that always seeks to one offset continues after an outage that its session survives', (t) =>
+  runApplication(async (application) => {
+    const { mock } = t.mock.method(process, 'emitWarning', () => {})
+    const onAssigned = (): Promise<void> => consumer.seek(0)
+    const { consumer, lapse } = await memberOfThree(application, { autoCommit: false, onAssigned })
+    const results: number[] = []
+    await consumer.forEach(async ({ offset }, { signal }) => {
+      if (offset === 1) await lapse()
+      signal.throwIfAborted()
+      results.push(offset)
+      if (offset === 2) await consumer.leave()
+    })
+    assert.match(`${mock.calls.at(-1)?.arguments[0]}`, /aborted handler of .* offset 1 /)
+    t.todo('A repeated call of onAssigned can discard a buffer or start over')
+    assert.deepEqual(results, [0, 1, 2])
+  }))
+
 for (const conduct of ['finishes', 'throws', 'returns']) {
   test(`a transaction in onRevoked has the output and the offset of a handler that ${conduct} at its signal, or neither`, (t) =>
     runApplication(async (application) => {

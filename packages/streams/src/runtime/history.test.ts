@@ -125,6 +125,54 @@ for (const [rule, { rateCount, options, ...expected }] of Object.entries(SLOW_SO
       assert.equal(running.metrics().dropped.length, waits ? 0 : rateCount)
     }))
 
+for (const [rule, options] of Object.entries({
+  'has a time function': { time: () => 1 },
+  'was loaded after the event': {},
+}))
+  test(`a record gets a row that is deleted later, or is counted, if the table ${rule}`, (t) =>
+    RuntimeFixture.run(async (fixture) => {
+      await createTopics(fixture.client, [{ name: RATES.name, partitions: 2 }])
+      await using producer = new Producer(fixture.client)
+      await producer.send(WORDS.name, { key: 'a', value: 'word' })
+      for (const value of ['rate', null]) await producer.send(RATES.name, { key: 'a', value })
+      const app = new StreamsApp({ id: 'app' })
+      const joined: string[] = []
+      app
+        .stream(WORDS, { time: () => 2 })
+        .leftJoin('rated', app.table('rates', RATES, options), { combine: pair })
+        .forEach((text) => void joined.push(text))
+      const { dropped } = await app.run({ ...fixture.options(), until: 'end' })
+      assert.equal(joined.length, 1)
+      t.todo('A join can miss a row of its table without counting it')
+      assert.equal(dropped.length, joined[0] === 'word+rate' ? 0 : 1)
+    }))
+
+for (const restarts of [false, true])
+  test(`a row that arrives after its record is counted ${restarts ? 'after' : 'without'} a restart`, (t) =>
+    RuntimeFixture.run(async (fixture) => {
+      await createTopics(fixture.client, [{ name: RATES.name, partitions: 2 }])
+      const app = new StreamsApp({ id: 'app' })
+      const joined: string[] = []
+      app
+        .stream(WORDS)
+        .leftJoin('rated', app.table('rates', RATES, { history: '1h' }), { combine: pair })
+        .forEach((text) => void joined.push(text))
+      await using first = await app.start(fixture.options())
+      const timestampMs = Math.floor(fixture.broker.time.wallMs()) - 1
+      await fixture.send(['a'])
+      await fixture.until(() => joined.length === 1)
+      if (restarts) await first[Symbol.asyncDispose]()
+      await using second = restarts ? await app.start(fixture.options()) : null
+      await using producer = new Producer(fixture.client)
+      await producer.send(RATES.name, { key: 'a', value: 'rate', timestampMs })
+      await fixture.broker.time.sleep(5000)
+      await fixture.send(['a'])
+      await fixture.until(() => joined.length === 2)
+      assert.deepEqual(joined, ['a+null', 'a+rate'])
+      if (restarts) t.todo('A join can miss a row of its table without counting it')
+      assert.deepEqual((second ?? first).metrics().dropped, [{ type: 'late-row', source: 'rated', count: 1 }])
+    }))
+
 test('a batch job ends with the totals of what it has dropped, and its remedies keep all records', () =>
   RuntimeFixture.run(async (fixture) => {
     await createTopics(fixture.client, [{ name: RATES.name, partitions: 2 }])
