@@ -177,6 +177,7 @@ test('a stale replica appends after the remote log if one metadata update makes 
   const partition = w.held(2)
   const update = partition.update.bind(partition)
   t.mock.method(partition, 'update', (image: PartitionImage) => image.replicas.length === 1 && update(image))
+  t.mock.method(partition.followerRole, 'appendAhead', () => null)
   t.mock.method(partition.followerRole, 'appendFetched', () => new Promise(() => {}))
   await electStaleReplica(w)
   cluster.objects.latencyMs.get = 1000
