@@ -44,7 +44,7 @@ const CASES: readonly (readonly [use: Use, released: string, current: string, ..
 
 function shapesOf(types: readonly string[]): Shape[] {
   using directory = new TempDirectory('shapes')
-  const [config, file] = [directory.of('tsconfig.json'), directory.of('types.ts')]
+  const [config, file] = [directory.of('tsconfig.json'), directory.of('samples.ts')]
   writeFileSync(config, JSON.stringify({ compilerOptions: { strict: true, lib: ['es2022'], types: [] } }))
   writeFileSync(file, [DECLARATIONS, ...types.map((type, i) => `export declare const v${i}: ${type}`)].join('\n'))
   const compiler = new API({ cwd: directory.path })

@@ -30,8 +30,8 @@ for (const [row, ending] of ENDINGS.entries()) {
 }
 
 for (const ending of SHARE_ENDINGS) {
-  test(`share group, ${ending}: no record is skipped, and none comes again without a cause`, () =>
-    eachSeed({ file: import.meta.url, count: 1 }, (seed) =>
+  test(`share group, ${ending}: no record is skipped, and none comes again without a cause`, async () => {
+    await eachSeed({ file: import.meta.url, count: 1 }, (seed) =>
       runApplication(async (application) => {
         const cells = shareCellsOf(ending).filter(({ way }) => IS_LONG_RUN || way === 'concurrent')
         const runs = await Promise.allSettled(
@@ -39,5 +39,6 @@ for (const ending of SHARE_ENDINGS) {
         )
         for (const run of runs) if (run.status === 'rejected') throw run.reason
       }),
-    ))
+    )
+  })
 }
