@@ -84,7 +84,7 @@ test('a broker without an authorizer becomes the controller only if no broker wi
     return errorName(topics[0]!.errorCode)
   }
   assert.equal(await create('a'), 'NONE')
-  const guarded = await startIn(store, 2, GUARDED)
+  await using guarded = await startIn(store, 2, GUARDED)
   await controllerIs(store, 2)
   assert.equal(await create('b'), 'TOPIC_AUTHORIZATION_FAILED')
   await guarded[Symbol.asyncDispose]()
@@ -119,7 +119,8 @@ test('brokers with different authorization settings each log one warning', async
         .map(({ fields }) => fields),
     )
   assert.deepEqual(logged(), [[], [], []])
-  const third = await startIn(store, 3, {}, loggers[2])
+  await using _third = await startIn(store, 3, {}, loggers[2])
+  await waitUntil('each broker to see the others', () => logged().every((lines) => lines.length > 0))
   const here = `authorizer.class.name: ${GUARDED['authorizer.class.name']} on this broker, nothing on the other broker; super.users: User:root on this broker, nothing on the other broker`
   const there = `authorizer.class.name: nothing on this broker, ${GUARDED['authorizer.class.name']} on the other broker; super.users: nothing on this broker, User:root on the other broker`
   const allowed = (one: string, other: string) =>
@@ -131,7 +132,6 @@ test('brokers with different authorization settings each log one warning', async
     [expected],
     [{ event, brokers: '1, 2', settings: there + allowed('nothing', 'false') }],
   ])
-  await third[Symbol.asyncDispose]()
 })
 
 async function controllerIs(store: MemoryStore, brokerId: number): Promise<void> {
