@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { systemClock } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { formats } from '@ottla/client'
 import { type Acl, createAcls, deleteAcls } from '@ottla/client/admin'
@@ -182,12 +183,18 @@ test('a signed token permits only its scope, within the ACLs of the configured u
   assert.deepEqual(permitted, ['GET /topics/pub.a/records 200', 'POST /topics/pub.b/records 200'])
 })
 
-test('an event stream ends when its token expires, and the token is then rejected', async () => {
+test('an event stream ends when its token expires, and the token is then rejected', async (t) => {
   await using fixture = await gatewayFixture({ settings: { 'jwt.secret': secret } })
   await fixture.create({ name: 't' })
+  // The token must not expire before the stream has begun.
+  const nowMs = systemClock.wallMs()
+  const stoppedClock = t.mock.method(systemClock, 'wallMs', () => nowMs)
   const token = bearer({ read: ['t'], expiresInMs: 1_000 })
-  const [position, failure] = await (await fixture.gateway.follow('/topics/t/records', token)).take(2)
-  assert.deepEqual([position!.type, failure!.type, failure!.data.code], ['position', 'failure', 'INVALID_TOKEN'])
+  const stream = await fixture.gateway.follow('/topics/t/records', token)
+  const position = await stream.next()
+  stoppedClock.mock.restore()
+  const failure = await stream.next()
+  assert.deepEqual([position.type, failure.type, failure.data.code], ['position', 'failure', 'INVALID_TOKEN'])
   const { status, headers } = await fixture.gateway.request('/topics/t/records', token)
   assert.deepEqual([status, headers['www-authenticate']], [401, 'Bearer error="invalid_token"'])
 })
