@@ -13,6 +13,7 @@ import { openClient } from '@ottla/client'
 import { incrementalAlterConfigs } from '@ottla/client/admin'
 import { BrokerConnection } from '@ottla/client/connection'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
+import { reservePort } from '../../../../tests/support/ports.ts'
 import { announceConsole } from '../console-address.ts'
 import { SERVICES } from '../services.ts'
 import { trafficOf } from '../supervisor/traffic-counts.ts'
@@ -33,8 +34,8 @@ async function withConsole(settings: Record<string, string>, options: { port?: n
       traffic: async () => trafficOf([broker]),
       signPrincipal: (caller) => broker.signPrincipal(caller),
     })
-  const { bootstrap, port } = broker
-  const announce = () =>
+  const { bootstrap } = broker
+  const announce = (port = broker.port) =>
     announceConsole({ ...options, settings, ports: { logger } }, { bootstrap, port, host: console })
   const opened = stack.move()
   return {
@@ -70,24 +71,26 @@ test('also serves the console on the legacy port, and starts even if that port i
   const { bootstrap, port } = broker
   const brokers = { bootstrap, port, traffic: async () => trafficOf([broker]) }
   const logger = new MemoryLogger()
+  const legacyPort = await reservePort()
+  const announced = { bootstrap, port: legacyPort + 1_000 }
   await using first = new ServiceHost({ ports: { logger } }, SERVICES)
   first.serve(brokers)
-  using _first = await announceConsole({ ports: { logger } }, { ...brokers, host: first })
-  assert.equal((await httpGet(broker.port - 1_000, '/api/v1/topics')).body, '[]')
+  using _first = await announceConsole({ ports: { logger } }, { ...announced, host: first })
+  assert.equal((await httpGet(legacyPort, '/api/v1/topics')).body, '[]')
   await using second = new ServiceHost({ ports: { logger } }, SERVICES)
   second.serve(brokers)
-  using _second = await announceConsole({ ports: { logger } }, { ...brokers, host: second })
+  using _second = await announceConsole({ ports: { logger } }, { ...announced, host: second })
   assert.equal(logger.lines.length, 2)
 })
 
 test('logs a loopback console URL if the client listener has TLS but no SASL', async () => {
   const settings = { listeners: 'SSL://127.0.0.1:0', 'inter.broker.listener.name': 'SSL', ...TLS_ONLY }
   await using opened = await withConsole(settings, {})
-  const { broker, announce, logger, serve } = opened
+  const { announce, logger, serve } = opened
   serve()
-  using _ = await announce()
+  const port = await reservePort()
+  using _ = await announce(port + 1_000)
   const { message } = logger.lines[0]!
-  const port = broker.port - 1_000
   assert.match(message, new RegExp(`is at http://127\\.0\\.0\\.1:${port}, for local clients only: set console.token`))
   assert.equal((await httpGet(port, '/api/v1/topics')).body, '[]')
 })
