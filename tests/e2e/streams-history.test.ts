@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { test } from 'node:test'
+import { after, before, describe, test } from 'node:test'
 import { DuckDBInstance } from '@duckdb/node-api'
 import { type Random, seededRandom } from '@ottla/base'
 import { formats, listOffsets, TypedTopic } from '@ottla/client'
@@ -187,24 +187,32 @@ function compare(actual: Outcome, { expected, job, mode }: { expected: Outcome; 
 }
 
 for (let seed = FROM_SEED; seed < TO_SEED; seed++) {
-  test(`jobs over history equal DuckDB (seed ${seed})`, { concurrency: 6 }, async (t) => {
-    using directory = new TempDirectory('streams-history')
-    const args = SETTINGS.flatMap((setting) => ['--set', setting])
-    await using broker = await BrokerProcess.start({ dataDir: directory.of('data'), args })
+  // In a suite, each trial has its own timeout. A parent test's timeout would bound their sum.
+  describe(`jobs over history equal DuckDB (seed ${seed})`, { concurrency: 6 }, () => {
+    const stack = new AsyncDisposableStack()
     const files = filesOf(seededRandom(`history ${seed}`))
-    const outcomes = await expectedOutcomes(files)
-    const trials = Object.entries(JOBS).flatMap(([name, job]) =>
-      (['live', 'backfill', 'interrupted'] as const).map((mode) =>
-        t.test(`${name}, ${mode}`, async () => {
+    let directory: TempDirectory
+    let broker: BrokerProcess
+    let outcomes: Map<Job, Outcome>
+    before(async () => {
+      directory = stack.use(new TempDirectory('streams-history'))
+      const args = SETTINGS.flatMap((setting) => ['--set', setting])
+      broker = stack.use(await BrokerProcess.start({ dataDir: directory.of('data'), args }))
+      outcomes = await expectedOutcomes(files)
+    })
+    after(() => stack.disposeAsync())
+
+    for (const [name, job] of Object.entries(JOBS)) {
+      for (const mode of ['live', 'backfill', 'interrupted'] as const) {
+        test(`${name}, ${mode}`, async () => {
           await using kafka = new Kafka({ brokers: broker.bootstrap })
           const id = `${name.replaceAll(' ', '-')}-${mode}`
           const trial = new Trial(job, { id, kafka, files, directory, random: seededRandom(`${id} ${seed}`) })
           await trial.createTopics()
           await trial[mode]()
           compare(await trial.outcome(), { expected: outcomes.get(job)!, job, mode })
-        }),
-      ),
-    )
-    await Promise.all(trials)
+        })
+      }
+    }
   })
 }

@@ -16,6 +16,8 @@ import { waitUntil } from '../../support/wait-until.ts'
 const MINUTE_MS = 60_000
 const SHOPS = ['a', 'd']
 const INPUTS = ['orders', 'refunds']
+/** After a rollback, `forEach` and timers would report their results again. */
+const NO_ROLLBACKS = { sessionTimeoutMs: 2 * MINUTE_MS, transactionTimeoutMs: 2 * MINUTE_MS }
 
 async function releaseRoot(version = '0.3.0'): Promise<string> {
   return join(await commandOf(releases().find(({ name }) => name === version)!.commit), '../../../..')
@@ -189,7 +191,8 @@ test('the sessions, timers, records and versions that 0.7.0 has stored give the 
     for (const [at, output] of outputs.entries())
       output.forEach((value, { key }) => void results[id].push(JSON.stringify([at, key, value])))
     await using kafka = new Kafka({ brokers: broker.bootstrap })
-    assert.deepEqual((await app.run({ kafka, stateDirectory: directory.of(id), until, warn() {} })).dropped, [])
+    const { dropped } = await app.run({ ...NO_ROLLBACKS, kafka, stateDirectory: directory.of(id), until, warn() {} })
+    assert.deepEqual(dropped, [])
   }
   await using kafka = new (await libraryIn(REPOSITORY)).Kafka({ brokers: broker.bootstrap })
   await (await kafka.admin()).createTopics(INPUTS.map((name) => ({ name, partitions: SHOPS.length })))
@@ -237,7 +240,7 @@ test('0.7.0 stops before any record while sessions or timers are spilled, and ru
           .final()
           .forEach(({ value }) => void count(value))
       await using own = new Kafka({ brokers: broker.bootstrap })
-      await app.run({ kafka: own, stateDirectory: directory.of(id), until, warn() {} })
+      await app.run({ ...NO_ROLLBACKS, kafka: own, stateDirectory: directory.of(id), until, warn() {} })
     }
     await (await kafka.admin()).createTopics([{ name: id, partitions: 1 }])
     await (await kafka.producer()).sendBatch(
