@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { createAcls } from '@ottla/client/admin'
+import { aclOf } from '@ottla/client/testing/two-brokers.ts'
 import { type FixtureOptions, gatewayFixture } from './testing/gateway-fixture.ts'
 
 const URL = '/topics/t/records'
@@ -76,4 +78,29 @@ test('reports the number of omitted headers when a decoded record exceeds the he
   await fixture.gateway.postLines(URL, [{ value: 'v', headers: Array(100_002).fill({ key: 'h', value: null }) }])
   const { headers, omittedHeaders } = (await fixture.gateway.request(`${URL}?decode=true`)).json
   assert.deepEqual([headers.length, omittedHeaders], [100_000, 2])
+})
+
+test('a schema that is cached for one user serves no other', async () => {
+  const call: FixtureOptions['call'] = async (request) =>
+    request.headers['authorization'] === `Basic ${btoa('admin:admin')}`
+      ? await registryWith(POINT)(request)
+      : { status: 403, body: '{}' }
+  await using fixture = await gatewayFixture({ users: ['ann'], call })
+  await createAcls(fixture.admin, [aclOf('ann allow all topic t')])
+  for (const [user, ...expected] of [
+    ['admin', 200, true],
+    ['ann', 403, false],
+  ] as const) {
+    const { status } = await fixture.gateway.request(`${URL}?encode=value`, { user, body: '{"x":1,"y":2}' })
+    const { text } = await fixture.gateway.request(`${URL}?decode=true&limit=1`, { user })
+    assert.deepEqual([status, text.includes('"x":1')], expected, user)
+  }
+})
+
+test('with a list of shown fields, no other field leaves in a key, a value or a header', async () => {
+  await using fixture = await gatewayFixture({ settings: { 'console.shown.fields': 'id' } })
+  const json = '{"id":"public","card":"secret"}'
+  await fixture.gateway.postLines(URL, [{ key: json, value: json, headers: { card: 'secret' } }])
+  for (const query of ['', '?decode=true'])
+    assert.match((await fixture.gateway.request(URL + query)).text, /^(?!.*secret).*public.*"masked":true/)
 })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type AccessRules, rulesAt } from './access-policy.ts'
+import { type AccessRules, rulesAt, signInSettings } from './access-policy.ts'
 import type { ServiceConfig } from './service-config.ts'
 
 const cluster = { bootstrap: 'kafka1:9092', mechanisms: [], tls: null, shortcuts: [] }
@@ -76,4 +76,53 @@ test('a standalone service for clients admits them at any address', () => {
     const rules = rulesAt({ name: 'gateway', settings: {}, cluster, ...FOR_CLIENTS }, listener)
     assert.deepEqual(rules, { ...DEFAULTS, cluster, anonymous: 'clients' })
   }
+})
+
+test('browsers sign in only at an address whose brokers accept the provider’s tokens', () => {
+  const settings = { url: 'https://kafka.example/console', 'oidc.issuer': 'https://id.example' }
+  const withTokens = { ...cluster, oauth: { userClaim: 'sub' } }
+  const originsOf = (config: Partial<ServiceConfig>) =>
+    [undefined, 'INNER'].map((listener) => rulesAt({ ...HOSTED, settings, ...config }, listener).signInOrigin)
+  assert.deepEqual(originsOf({ cluster: withTokens }), ['https://kafka.example', undefined])
+  assert.deepEqual(originsOf({ listeners: { INNER: withTokens } }), [undefined, 'https://kafka.example'])
+  assert.deepEqual(originsOf({ cluster: withTokens, settings: { 'oidc.issuer': ' ' } }), [undefined, undefined])
+})
+
+test('each setting of the sign-in takes effect, and the scope always has openid', () => {
+  const read = (more: Record<string, string>) => {
+    const { url, issuer, parameters, ...rest } = signInSettings({
+      url: 'https://kafka.example/console',
+      'oidc.issuer': 'https://id.example/a',
+      'oidc.client.id': ' id ',
+      'oidc.client.secret': 'secret',
+      ...more,
+    })!
+    return { ...rest, urls: `${url} ${issuer}`, parameters: `${parameters}` }
+  }
+  const common = { urls: 'https://kafka.example/console/ https://id.example/a', clientId: 'id', clientSecret: 'secret' }
+  assert.deepEqual(read({}), {
+    ...common,
+    scope: 'openid profile',
+    parameters: '',
+    authMethod: null,
+    logoutUrl: null,
+    requiredClaims: new Map(),
+  })
+  assert.deepEqual(
+    read({
+      'oidc.scope': 'email, openid groups',
+      'oidc.authorization.parameters': 'audience=kafka',
+      'oidc.client.auth.method': 'client_secret_post',
+      'oidc.logout.url': 'https://id.example/out',
+      'oidc.required.claims': 'team=ops',
+    }),
+    {
+      ...common,
+      scope: 'openid email groups',
+      parameters: 'audience=kafka',
+      authMethod: 'client_secret_post',
+      logoutUrl: 'https://id.example/out',
+      requiredClaims: new Map([['team', ['ops']]]),
+    },
+  )
 })

@@ -447,3 +447,36 @@ for (const [rule, rules, request, expected] of [
     assert.equal(isGuess(requestOf(request), rules), expected)
   })
 }
+
+test('on a listener with SASL, each kind of token leads to its own user or rejection', () => {
+  const secret = 's'.repeat(32)
+  const signed = gatewayToken({ secret, read: ['t'], expiresInMs: 86_400_000 })
+  const issued = (exp: number) =>
+    [{ alg: 'RS256' }, { sub: 'ann', exp }, {}]
+      .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
+      .join('.')
+  const bearer = (token: string) => ({ headers: { authorization: `Bearer ${token}` } })
+  const oauth = { userClaim: 'sub' }
+  const invalid = { status: 401, code: INVALID_TOKEN }
+  for (const [listener, sent, expected] of [
+    [{ oauth }, bearer(signed), 'web'],
+    [{ oauth, lacksPasswords: true }, bearer(signed), { status: 403, message: /mechanism with passwords/ }],
+    [{ isInterBroker: true }, bearer(signed), { status: 403, message: /inter-broker listener/ }],
+    [{ oauth }, bearer(issued(2 ** 33)), 'ann'],
+    [{}, bearer(issued(2 ** 33)), invalid],
+    [{ oauth }, bearer(issued(10 ** 9)), invalid],
+    [{ oauth }, bearer('a,b'), invalid],
+    [{ oauth }, { url: `/?access_token=${issued(2 ** 33)}` }, invalid],
+    [{ oauth }, {}, { status: 401, message: /username and password/ }],
+  ] as const) {
+    const rules = {
+      ...OPEN,
+      isForWebApps: true,
+      jwt: { secret, userInfo: 'web:pw' },
+      cluster: { ...WITH_SASL.cluster, ...listener },
+    }
+    const request = { method: 'GET', url: '/', headers: {}, isLocal: true, body: new Uint8Array(), ...sent }
+    if (typeof expected === 'string') assert.equal(guard(request, rules).login?.user, expected)
+    else assert.throws(() => guard(request, rules), expected)
+  }
+})

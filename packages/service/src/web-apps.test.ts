@@ -24,6 +24,7 @@ test('an EventSource receives a transient error as a final event, and a permanen
   assert.equal((await responseTo('GET', headers, 403)).status, 403)
   assert.equal((await responseTo('POST', headers, 503)).status, 503)
   assert.equal((await responseTo('GET', {}, 503)).status, 503)
+  assert.equal((await responseTo('GET', { accept: '*/*' }, 503)).status, 503)
 })
 
 test('a CORS preflight request succeeds only for an allowed origin', async () => {
@@ -47,4 +48,14 @@ test('cross-origin remote requests need an allowed origin and either allow.anony
   assert.throws(() => guard(request, rulesOf({ ...origins, token: 'other' })), { status: 401 })
   assert.throws(() => guard(request, rulesOf({ ...origins, token: 'secret' }, false)), { status: 401 })
   assert.ok(isGuess(request, rulesOf({ token: 'other' })))
+})
+
+test('a preflight allows its origin to send credentials and the requested headers, and is cached for no other', async () => {
+  const { headers = {} } = await responseTo(
+    'OPTIONS',
+    { origin: SHOP, 'access-control-request-headers': 'x-event' },
+    401,
+  )
+  const allowed = ['origin', 'credentials', 'methods', 'headers'].map((name) => headers[`access-control-allow-${name}`])
+  assert.deepEqual([...allowed, headers['vary']], [SHOP, 'true', 'GET, POST', 'x-event', 'origin'])
 })

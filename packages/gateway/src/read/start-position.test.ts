@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deleteRecords } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
+import { onTwoBrokers } from '@ottla/client/testing/two-brokers.ts'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { gatewayFixture } from '../testing/gateway-fixture.ts'
 import { resumeAfter, startFrom } from './start-position.ts'
 
@@ -36,3 +38,55 @@ test('a read continues at its cursor in each partition, and reports each gap', a
   const truncated = { reason: 'truncated', partition: 0, from: 9, to: 3 }
   assert.deepEqual(await resume([9, 0]), { topicId, offsets: [3, 2], gaps: [truncated, deleted] })
 })
+
+test(
+  'no start skips the records of an open transaction, and no cursor is rewound to them',
+  onTwoBrokers(async ({ client, fill }) => {
+    await fill('t')
+    const selection = { client, topic: client.metadata.topic('t')!, partition: null }
+    await using producer = new Producer(client, { transactionalId: 'open' })
+    await producer.transaction(async (transaction) => {
+      for (const partition of [0, 1]) await transaction.send('t', { partition, value: 'v', timestampMs: 6_000 })
+      for (const from of ['end', '1970-01-01T00:00:05Z'])
+        assert.deepEqual((await startFrom(selection, from)).offsets, [4, 4], from)
+      const { topicId } = selection.topic
+      for (const offsets of [
+        [5, 5],
+        [5, 9],
+      ])
+        assert.deepEqual((await resumeAfter(selection, { topicId, offsets })).offsets, [5, 5])
+      assert.deepEqual((await startFrom({ ...selection, partition: 1 }, '5')).offsets, [null, 5])
+    })
+  }),
+)
+
+test(
+  'a start at a time skips no record that arrives during the search',
+  onTwoBrokers(async ({ client, fill, append, faults }) => {
+    await fill('t')
+    const selection = { client, topic: client.metadata.topic('t')!, partition: 0 }
+    faults.once(ListOffsets, (_, send) => send().finally(() => append('t', [6_000])))
+    assert.deepEqual((await startFrom(selection, '1970-01-01T00:00:05Z')).offsets, [4])
+  }),
+)
+
+test(
+  'while a leader is unavailable, a read resumes at its cursor, unless that is of an earlier topic',
+  onTwoBrokers(async (it) => {
+    await it.fill('t')
+    const selection = { client: it.client, topic: it.client.metadata.topic('t')!, partition: null }
+    const cursor = { topicId: selection.topic.topicId, offsets: [1, 2] }
+    const earlier = { ...cursor, topicId: 'earlier' }
+    assert.deepEqual(await resumeAfter(selection, earlier), {
+      ...cursor,
+      offsets: [0, 0],
+      gaps: [{ reason: 'recreated' }],
+    })
+    it.faults.reject(ListOffsets)
+    await assert.rejects(resumeAfter(selection, cursor), /planted/)
+    it.faults.clear()
+    await it.stopSecond()
+    assert.deepEqual(await resumeAfter(selection, cursor), { ...cursor, gaps: [] })
+    await assert.rejects(resumeAfter(selection, earlier), /no leader/)
+  }),
+)

@@ -5,7 +5,7 @@ import { Broker } from '@ottla/broker'
 import { type Client, openClient } from '@ottla/client'
 import { createTopics, type NewTopic } from '@ottla/client/admin'
 import type { ServiceRequest } from '@ottla/service/host'
-import { ServiceRuntime } from '@ottla/service/runtime'
+import { type RuntimePorts, ServiceRuntime } from '@ottla/service/runtime'
 import { JSON_LINES } from '../route.ts'
 import { service } from '../service.ts'
 
@@ -44,6 +44,7 @@ export interface FixtureOptions {
   /** Stands in for the built-in registry. */
   readonly call?: (request: ServiceRequest) => Promise<{ readonly status: number; readonly body: string }>
   readonly callersMax?: number
+  readonly audit?: RuntimePorts['audit']
   /** With `users`, the file of an identity provider's keys. Its tokens are then accepted too. */
   readonly keysUrl?: URL
 }
@@ -122,6 +123,7 @@ export async function gatewayFixture({
   users,
   call,
   callersMax,
+  audit,
   keysUrl,
 }: FixtureOptions = {}) {
   await using stack = new AsyncDisposableStack()
@@ -144,7 +146,7 @@ export async function gatewayFixture({
     const access = { bodies: 'any', isForWebApps: true, ...(callersMax && { callersMax }) } as const
     const config = { name: 'gateway', settings, access, cluster, listeners: {} }
     const registry = async (request: ServiceRequest) => ({ ...(await call!(request)), contentType: 'application/json' })
-    const ports = { logger: new MemoryLogger(), traffic: async () => null, ...(call && { call: registry }) }
+    const ports = { logger: new MemoryLogger(), traffic: async () => null, audit, ...(call && { call: registry }) }
     return later.use(new Gateway(await ServiceRuntime.open(service, config, ports)))
   }
   const [admin, gateway] = [await clientOf('admin'), await openGateway()]

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { test } from 'node:test'
-import { gatewayFixture } from '../testing/gateway-fixture.ts'
+import { listTopics } from '@ottla/client/admin'
+import { type FixtureOptions, gatewayFixture } from '../testing/gateway-fixture.ts'
 
 const URL = '/topics/t/records'
 const ATTRIBUTES = { 'ce-specversion': '1.0', 'ce-id': '1', 'ce-source': '/shop', 'ce-type': 'placed' }
@@ -102,4 +103,61 @@ test('consents in the handshake only if the sender could write to that URL', asy
   assert.deepEqual(await ask({ ...origin, ...bearer({ scope: 'read:t' }) }), [403, undefined, undefined])
   assert.deepEqual(await ask({ ...origin, ...bearer({}) }, '?keep=cookie'), [400, undefined, undefined])
   assert.deepEqual(await ask(bearer({})), [405, undefined, undefined])
+})
+
+test('an idempotency key hides no write to another topic, or with another query or event id', async () => {
+  await using fixture = await gatewayFixture()
+  const post = async (url: string, id = '1') => {
+    const { status, headers } = await fixture.gateway.request(url, {
+      body: 'v',
+      headers: { ...ATTRIBUTES, 'ce-id': id, 'idempotency-key': 'k' },
+    })
+    return headers['idempotent-replayed'] === 'true' ? 'replayed' : status
+  }
+  assert.deepEqual(
+    [
+      await post(URL),
+      await post('/topics/u/records'),
+      await post(`${URL}?key=k`),
+      await post(URL, '2'),
+      await post(URL),
+    ],
+    [200, 200, 422, 422, 'replayed'],
+  )
+})
+
+test('no wildcard keeps a header with credentials', async () => {
+  await using fixture = await gatewayFixture()
+  const headers = { authorization: 'a', 'proxy-authorization': 'b', cookie: 'c', other: 'd' }
+  await fixture.gateway.request(`${URL}?keep=*`, { body: 'v', headers })
+  assert.deepEqual((await fixture.gateway.request(URL)).json.headers, [{ key: 'other', value: 'd' }])
+})
+
+test('the handshake needs the Write ACL', async () => {
+  await using fixture = await gatewayFixture({ users: ['ann'] })
+  const sent = { method: 'OPTIONS', headers: { 'webhook-request-origin': 'sender.example' } }
+  for (const [user, status] of [
+    ['admin', 200],
+    ['ann', 403],
+  ] as const)
+    assert.equal((await fixture.gateway.request(URL, { ...sent, user })).status, status)
+})
+
+test('the holder of a token creates a topic only if the audit trail records that', async () => {
+  const events: unknown[] = []
+  const audit: FixtureOptions['audit'] = {
+    rejected: () => {},
+    async begin(_, [change]) {
+      if (change!.resource.name === 'unrecorded') throw new Error('planted')
+      return ({ status, changes }) => void events.push([status, ...changes.map(({ resource }) => resource)])
+    },
+  }
+  await using fixture = await gatewayFixture({ settings: { 'jwt.secret': SECRET }, audit })
+  const sent = { body: 'v', headers: bearer({ sub: 'ann', scope: 'write:*' }) }
+  for (const topic of ['unrecorded', 't', 't']) await fixture.gateway.request(`/topics/${topic}/records`, sent)
+  assert.deepEqual(events, [['success', { type: 'topic', name: 't', data: { holder: 'sub ann' } }]])
+  assert.deepEqual(
+    (await listTopics(fixture.admin)).map(({ name }) => name),
+    ['t'],
+  )
 })

@@ -12,6 +12,7 @@ import {
   deleteMode,
   effectiveConfig,
   effectiveMode,
+  resolveAlias,
   setMode,
   updateConfig,
 } from './settings.ts'
@@ -137,4 +138,18 @@ test('a request can set each level and each mode, but only for a valid scope', (
   for (const name of ['READWRITE', 'READONLY', 'READONLY_OVERRIDE', 'IMPORT'])
     assert.equal(modeOf({ mode: name }), name)
   assert.throws(() => setMode(stateOf([]), ':*:', { mode: 'READONLY', force: true }), { kind: 'INVALID_SUBJECT' })
+})
+
+test('a stored alias is followed only from a subject, and only within its context', () => {
+  for (const [scope, alias, expected] of [
+    [':.eu:a', 'b', ':.eu:b'],
+    ['a', ':.eu:b', 'a'],
+    [':.eu:', 'b', ':.eu:'],
+  ] as const)
+    assert.equal(resolveAlias(stateOf([config(scope, { alias })]), scope), expected)
+})
+
+test('a subject that has a config can become an alias', () => {
+  const outcome = outcomeOf([config('a', { normalize: true })], (state) => updateConfig(state, 'a', { alias: 'b' }))
+  assert.deepEqual(outcome, [config('a', { normalize: true, alias: 'b' })])
 })
