@@ -139,6 +139,19 @@ describe('GoogleObjectStore', () => {
     await assert.rejects(store.get('a', WHOLE), { failure: 'absent' })
   })
 
+  test('such a 404 is an outage if the listing has the object, or is incomplete', async (t) => {
+    const items = ['cluster-1/a', 'cluster-1/ab'].map((name) => ({ name, timeCreated: '2026-01-01T00:00:00Z' }))
+    for (const page of [{ items }, { nextPageToken: 'more' }]) {
+      const body = JSON.stringify({ kind: 'storage#objects', ...page })
+      await using server = await ScriptedServer.start(({ url }) =>
+        `${url}`.includes('prefix=') ? { body } : { status: 404, body: '' },
+      )
+      const { store } = storeAt(t, server.endpoint)
+      await assert.rejects(store.get('a', WHOLE), { failure: 'unavailable', message: /404/ })
+      await assert.rejects(store.delete(['a']), { failure: 'unavailable', message: /404/ })
+    }
+  })
+
   for (const body of ['{}', '<html></html>', 'null', '{"kind":"storage#objects","items":[{"name":"cluster-1/a"}]}']) {
     test(`the response ${body} is not taken for a listing`, async (t) => {
       await using server = await ScriptedServer.start(() => ({ body }))
