@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
 import type { Command } from 'commander'
-import { DESTRUCTIVE_COMMANDS } from './destructive-commands.ts'
+import { DESTRUCTIVE_COMMANDS, isDestructive } from './destructive-commands.ts'
 import { buildProgram, pathOf } from './program.ts'
 import { runInMemory } from './testing/cli-fixture.ts'
 
@@ -33,4 +33,13 @@ test('the list of destructive commands has each command that deletes, and no unk
     DESTRUCTIVE_COMMANDS.filter((path) => !paths.includes(path)),
     [],
   )
+})
+
+test('some commands are destructive only with an option', () => {
+  for (const [command, options] of [
+    ['apply', { prune: ['acls'] }],
+    ['broker strays', { remove: true }],
+    ['cluster restart', { execute: true }],
+  ] as const)
+    assert.deepEqual([isDestructive(command, {}), isDestructive(command, options)], [false, true], command)
 })

@@ -1,7 +1,14 @@
 /** The cases of `ottla apply --prune` in which the cluster changes, or a step fails, after the plan. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createAcls, createTopics, deleteTopics, deleteUserCredential, setUserCredential } from '@ottla/client/admin'
+import {
+  createAcls,
+  createTopics,
+  deleteTopics,
+  deleteUserCredential,
+  listAcls,
+  setUserCredential,
+} from '@ottla/client/admin'
 import { aclOf, onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
@@ -106,5 +113,46 @@ test(
     it.faults.once(DescribeConfigs, async () => ({ results: [{ errorCode: -1 }] }))
     await apply('--prune topics --execute', '', 1)
     assert.equal(await it.topics(), 'a')
+  }),
+)
+
+test(
+  'an ACL that differs from a listed one in any field is pruned, and no other',
+  onTwoBrokers(async (it) => {
+    const listed = aclOf('bob deny read topic x')
+    const differences = [
+      {},
+      { principal: 'User:ann' },
+      { permission: 'allow' },
+      { operation: 'all' },
+      { resourceType: 'group' },
+      { resourceName: 'y' },
+      { patternType: 'prefixed' },
+      { host: '10.0.0.1' },
+    ] as const
+    await createAcls(
+      it.client,
+      differences.map((difference) => ({ ...listed, ...difference })),
+    )
+    await commandLine(it)('apply /file --prune acls --execute', {
+      file: 'acls: [{ principal: User:bob, deny: read, topic: x }]',
+    })
+    assert.deepEqual(await listAcls(it.client), [listed])
+  }),
+)
+
+test(
+  'nothing is pruned without --execute, or if the file lacks the section of any named kind',
+  onTwoBrokers(async (it) => {
+    await createTopics(it.client, [{ name: 'a' }])
+    await addUser(it)
+    for (const [options, file, code] of [
+      ['topics,users --json', 'topics: []\nusers: []', 0],
+      ['topics,users --execute', 'topics: []', 2],
+      ['users,acls --execute', 'users: []', 2],
+      ['users,settings --execute', 'users: []', 2],
+    ] as const)
+      await commandLine(it)(`apply /file --prune ${options}`, { code, file })
+    assert.deepEqual([await it.topics(), await it.users()], ['a', 'ann:256 ann:512'])
   }),
 )

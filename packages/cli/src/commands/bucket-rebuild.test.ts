@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { seededRandom } from '@ottla/base'
@@ -28,7 +28,7 @@ async function fill(directory: TempDirectory) {
       writeFileSync(`${folder}/${name}`, content)
     }
   }
-  return { topicId, folders, second: manifest!.segments[1]!.name }
+  return { clusterId, topicId, folders, second: manifest!.segments[1]!.name }
 }
 
 test('a manifest loses records only in the selected partition, with an explicit option, and never in a dry run', async () => {
@@ -61,5 +61,29 @@ test('a manifest loses records only in the selected partition, with an explicit 
       [code, changed],
       `${line}: ${outcome.err}`,
     )
+  }
+})
+
+test('if two clusters have the topic, records are discarded only in the one that is named', async () => {
+  using directory = new TempDirectory('rebuild')
+  const { clusterId, topicId } = await fill(directory)
+  const clusters = [clusterId, 'A'.repeat(22)]
+  cpSync(directory.of(clusterId), directory.of(clusters[1]!), { recursive: true })
+  const manifests = () => clusters.map((id) => readFileSync(directory.of(`${id}/${topicId}/0/manifest.ndjson`), 'utf8'))
+  const [whole] = manifests()
+  const discard = [
+    'bucket',
+    'rebuild',
+    pathToFileURL(directory.of('.')).href,
+    `--topic=${topicId}`,
+    '--partition=0',
+    '--discard-from=2',
+  ]
+  for (const [options, ...expected] of [
+    [[], 2, true, true],
+    [[`--cluster=${clusterId}`], 0, false, true],
+  ] as const) {
+    const { code, err } = await run([...discard, ...options])
+    assert.deepEqual([code, ...manifests().map((text) => text === whole)], expected, err)
   }
 })

@@ -68,3 +68,19 @@ test(
     assert.equal(await it.committed('g'), 'a0=1')
   }),
 )
+
+test(
+  'a file with times positions a group by them, and never past a record that it has not read',
+  onTwoBrokers(async (it) => {
+    const ottla = commandLine(it)
+    await it.fill('a', 'b')
+    await it.commit('source', 'a0=3 a1=4 b0=1')
+    const exported = await ottla('group export-offsets source --times')
+    assert.equal(exported, 'topic,partition,offset,next-time,last-time\na,0,3,4000,\na,1,4,,4000\nb,0,1,2000,\n')
+    const file = `${exported.replaceAll(/^(\w,\d),\d/gm, '$1,2')}b,1,2,,\n`
+    await ottla(`${RESET} --from-file /file --execute`, { code: 4, file: `${file}b,2,2,,\n` })
+    assert.equal(await it.committed('g'), '')
+    await ottla(`${RESET} --from-file /file --execute`, { file })
+    assert.equal(await it.committed('g'), 'a0=3 a1=4 b0=1 b1=0')
+  }),
+)

@@ -1,8 +1,8 @@
 /** What the scripts delete and reset. tests/compat/kafka-scripts compares their output with Kafka's. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createTopics } from '@ottla/client/admin'
-import { onTwoBrokers } from '@ottla/client/testing/two-brokers.ts'
+import { alterGroupOffsets, createTopics, listGroups, listQuotas } from '@ottla/client/admin'
+import { offsetsOf, onTwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import { commandLine } from '../testing/cli-fixture.ts'
 
 test(
@@ -64,5 +64,55 @@ test(
     await ottla(`${alter} --delete-config SCRAM-SHA-512,producer_byte_rate`, { code: 1 })
     for (const code of [0, 1]) await ottla(`${alter} --delete-config SCRAM-SHA-256`, { code })
     assert.equal(await it.users(), 'ann:512')
+  }),
+)
+
+test(
+  '--all-groups means every consumer group, and no share group',
+  onTwoBrokers(async (it) => {
+    await it.fill('a')
+    const groups = ['g', 'h', 'queue']
+    for (const group of groups)
+      await alterGroupOffsets(it.client, group, { offsets: offsetsOf('a0=1'), share: group === 'queue' })
+    const script = (options: string, code = 0) =>
+      commandLine(it)(`kafka-script kafka-consumer-groups --all-groups ${options}`, { code })
+    for (const options of [
+      '--delete --group g',
+      '--delete --topic a',
+      '--delete-offsets --topic a',
+      '--reset-offsets --to-earliest --execute',
+      '--reset-offsets --all-topics --to-earliest --execute --dry-run',
+    ])
+      await script(options, 1)
+    await script('--reset-offsets --all-topics --shift-by 1 --execute')
+    assert.deepEqual(await Promise.all(groups.map(it.committed)), ['a0=2', 'a0=2', 'a0=1'])
+    await script('--delete')
+    assert.deepEqual(
+      (await listGroups(it.client)).map(({ groupId }) => groupId),
+      ['queue'],
+    )
+  }),
+)
+
+test(
+  'kafka-configs changes only the named entity, and never takes a missing name for the default',
+  onTwoBrokers(async (it) => {
+    const ottla = commandLine(it)
+    const alter = (options: string, code = 0) => ottla(`kafka-script kafka-configs --alter ${options}`, { code })
+    await alter('--broker 2 --add-config message.max.bytes=5000,log.cleaner.backoff.ms=7')
+    await alter('--broker 2 --delete-config log.cleaner.backoff.ms')
+    await alter('--broker 2 --add-config message.max.bytes=many', 1)
+    for (const entity of ['--entity-type brokers', '--entity-type brokers --entity-name ', '--broker 1 --user ann'])
+      await alter(`${entity} --add-config message.max.bytes=6000`, 1)
+    const dynamic = async (id: number) =>
+      `${(await ottla(`broker describe ${id}`)).match(/^(message|log.cleaner).* dynamic-.*/gm)}`
+    assert.deepEqual([await dynamic(1), await dynamic(2)], ['null', 'message.max.bytes 5000 dynamic-broker'])
+
+    for (const entity of ['--user ann', '--user-defaults', '--user ann --client c'])
+      await alter(`${entity} --add-config producer_byte_rate=1000000`)
+    await alter('--user ann --delete-config producer_byte_rate')
+    await alter('--user ann --client c --add-config SCRAM-SHA-256=[password=x]', 1)
+    const left = (await listQuotas(it.client)).map(({ entity }) => `${entity.user} ${entity['client-id']}`)
+    assert.deepEqual([left.sort(), await it.users()], [['ann c', 'null undefined'], ''])
   }),
 )

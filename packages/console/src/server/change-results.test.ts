@@ -113,3 +113,27 @@ test('a message lists at most 20 parts of each kind', async () => {
     message: /^planted\.\nDone: 0, .* 19 and 1 more\. Failed: 1, .* 20$/,
   })
 })
+
+test('a change that the brokers reject is no success, and a deletion takes only what it names', async (t) => {
+  const { client, console, send } = await open(t)
+  for (const group of ['g', 'h']) await alterGroupOffsets(client, group, { offsets: offsetsOf('a0=0') })
+  for (const [line, body] of [
+    ['POST /topics', { name: 'a' }],
+    ['POST /topics/a/partitions', { total: 1 }],
+    ['PATCH /topics/a/settings', { 'retention.ms': 'soon' }],
+    ['GET /topics/a/deletions', undefined],
+    ['POST /topics/a/deletions', { plan: [{ partition: 0 }] }],
+    ['POST /topics/a/deletions', { plan: [{ before: 1 }] }],
+  ] as const)
+    assert.match(await send(line, body), /^40[09] /, line)
+  for (const [list, deleted, left] of [
+    ['/groups', 'g', 'h'],
+    ['/topics', 'b', 'a'],
+  ] as const) {
+    await send(`DELETE ${list}/${deleted}`)
+    assert.deepEqual(
+      (await console.get<{ name: string }[]>(list)).map(({ name }) => name),
+      [left],
+    )
+  }
+})

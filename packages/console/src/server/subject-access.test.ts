@@ -24,7 +24,7 @@ for (const [subject, resource] of [
   })
 }
 
-const REFERENCES = [{ name: 'r', subject: 'hidden-value', version: 1 }]
+const REFERENCES = ['a-key', 'hidden-value'].map((subject) => ({ name: subject, subject, version: 1 }))
 
 /** Calls a route as a user of an external registry. Returns its audit events, its requests to the registry, and the status of its error. */
 async function call(
@@ -40,7 +40,8 @@ async function call(
   const request = async (sent: { method?: string; path: string }) => {
     steps.push(`${sent.method ?? ''} ${sent.path}`.trim())
     if (failure !== null) throw failure
-    return sent.path === '/subjects' ? ['a-value', 'hidden-value', 'a'] : { id: 1, version: 1 }
+    if (sent.path.startsWith('/config')) return { compatibilityLevel: 'FULL' }
+    return sent.path.split('?')[0] === '/subjects' ? ['a-value', 'hidden-value', 'a'] : { id: 1, version: 1 }
   }
   const registry = { requestJson: request, requestObject: request }
   const beginChanges = async () => {
@@ -85,7 +86,20 @@ test(
       ],
       [deletion, `attempt, ${deletion}, failure, 403`, failure('refused')],
       [deletion, `attempt, ${deletion}, unknown, 503`, failure('away')],
+      [deletion, `attempt, ${deletion}, unknown, Error: planted`, { failure: new Error('planted') }],
       ['DELETE /subjects/delete-value', '403'],
+      ['DELETE /subjects/delete-value/versions/1', '403'],
+      ['DELETE /subjects/a-value/versions/x', '400'],
+      ['GET /subjects/hidden-value', '403'],
+      ['GET /subjects/missing-value', '403'],
+      ['GET /subjects?deleted=true', '/subjects, /subjects?deleted=true, a-value'],
+      [
+        'PATCH /subjects/a-value',
+        'attempt, /config/a-value, DELETE /config/a-value, success',
+        { body: { compatibility: null } },
+      ],
+      ['POST /subjects/write-value/check', '403'],
+      ['POST /subjects/a-value/versions', '403', { body: { ...body, references: REFERENCES } }],
       ['PATCH /subjects/a-value', 'attempt, PUT /config/a-value, success'],
       ['PATCH /subjects/alterConfigs-value', '403'],
       ['PATCH /registry', '403'],

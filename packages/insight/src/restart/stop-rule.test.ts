@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { laggingOn, type Replicated, type Replication, shortfallsOf } from './stop-rule.ts'
+import { laggingOn, type Replicated, type Replication, shortfallsOf, unavoidableShortfalls } from './stop-rule.ts'
 
 const HEALTHY = { topic: 't', partition: 0, replicas: [1, 2, 3], inSync: [1, 2, 3], moving: [], inSyncMin: 2 }
 const EMPTY: Replication = { controllerId: 1, alive: new Set(), unresponsive: new Set(), partitions: [], quorum: null }
@@ -37,4 +37,30 @@ test('a broker lags where it is out of sync, unless the replica is moving or the
   const states = [{}, { inSync: [2, 3] }, { inSync: [1] }, { inSync: [2, 3], moving: [1] }, { inSync: [] }]
   const partitions = states.map((state, partition) => ({ ...HEALTHY, ...state, partition }))
   assert.deepEqual(laggingOn({ ...EMPTY, partitions }, [1]), [partitions[1]])
+})
+
+test('brokers that restart together lag wherever any of them does, also in the quorum', () => {
+  const states = [
+    {},
+    { inSync: [2, 3] },
+    { inSync: [1, 3] },
+    { inSync: [1, 2] },
+    { replicas: [1, 3], inSync: [1, 3] },
+    { inSync: [3], moving: [1] },
+  ]
+  const partitions = states.map((state, partition) => ({ ...HEALTHY, ...state, partition }))
+  const quorum = { ...HEALTHY, partition: -1, inSync: [1, 3] }
+  assert.deepEqual(
+    laggingOn({ ...EMPTY, partitions, quorum }, [1, 2]).map(({ partition }) => partition),
+    [-1, 1, 2, 5],
+  )
+})
+
+test('each shortfall names the replicas to wait for, and only those that no wait can end are unavoidable', () => {
+  const states = [{}, { inSync: [1, 2] }, { replicas: [1, 2], inSync: [1, 2] }]
+  const replication = { ...EMPTY, partitions: states.map((state, partition) => ({ ...HEALTHY, ...state, partition })) }
+  const waiting = { topic: 't', partition: 1, left: 1, needed: 2, awaited: [3], isUnavoidable: false }
+  const unavoidable = { ...waiting, partition: 2, awaited: [], isUnavoidable: true }
+  assert.deepEqual(shortfallsOf(replication, [1], { allowsUnavailable: false }), [waiting, unavoidable])
+  assert.deepEqual(unavoidableShortfalls(replication, [1]), [unavoidable])
 })

@@ -172,3 +172,29 @@ test('a malformed request gets status 400 with the reason, and changes nothing',
   }
   for (const list of ['/acls', '/users', '/quotas']) assert.deepEqual(await console.get(list), [])
 })
+
+test('each listed ACL can be removed alone, and the removal of a principal leaves those of others', async () => {
+  await using broker = await Broker.start({ storage: 'memory', port: 0, settings: OPEN })
+  await using console = new TestConsole(broker.bootstrap)
+  const change = (body: object) => console.get<AclEntry[]>('/acls', { method: 'PATCH', body })
+  await change({ add: RULE })
+  for (const [rule, entry] of [
+    [{ host: '10.0.0.1' }, { host: '10.0.0.1' }],
+    [{ prefix: true }, { prefixed: true }],
+    [{ allow: [], deny: ['read'] }, { allow: false }],
+    [{ topic: [], group: ['orders'] }, { resourceType: 'group' }],
+    [
+      { topic: [], transactionalId: ['orders'], allow: ['write'] },
+      { resourceType: 'transactionalId', operation: 'write' },
+    ],
+  ]) {
+    const remove = { ...ENTRY, ...entry }
+    assert.deepEqual([await change({ add: { ...RULE, ...rule } }), await change({ remove })], [[remove], [remove]])
+  }
+  await change({
+    add: { ...RULE, principal: 'User:bo', deny: ['delete'], group: ['g'], prefix: true, host: '10.0.0.1' },
+  })
+  await console.get('/acls/plan', { body: { removePrincipal: 'User:bob' } })
+  await change({ removePrincipal: 'User:bo' })
+  assert.deepEqual(await console.get('/acls'), [ENTRY])
+})
