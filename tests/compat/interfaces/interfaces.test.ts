@@ -30,6 +30,7 @@ const LISTED_PLANTS: readonly Plant[] = [
   [COMMANDS, 'top [options] [page]', 'top [options] <page>', 'command ottla top: now needs argument 1'],
   [COMMANDS, '`-t, --total <count>`', '`--all <count>` | (required) |\n| $&', 'command ottla topic add-partitions: now needs --all'],
   [COMMANDS, '`-t, --total <count>`', '`--all <count>` | optional |\n| $&'],
+  [COMMANDS, '`-t, --total <count>` | ', '$&one of `1`, `2` ', 'flag -t of ottla topic add-partitions: now needs one of a list'],
   [SETTINGS, /^\| `cleanup.policy`.*\n/m, '', 'topic setting cleanup.policy: was removed'],
   [SETTINGS, /(`num.partitions` \| int \| )`1`/, '$1`3`', 'broker setting num.partitions: no longer has the default `1`'],
   [SETTINGS, /(^\| `num.partitions`.*?)≥ 1/m, '$1≥ 2', 'broker setting num.partitions: now needs ≥ 2'],
@@ -44,6 +45,9 @@ const LISTED_PLANTS: readonly Plant[] = [
   ['deploy/monitoring/alerts.yml', 'alert: OttlaClusterOnHold', 'alert: Held', 'alert OttlaClusterOnHold: was removed'],
   [`${CHART}values.schema.json`, '"brokersPerPod"', '"perPod"', 'chart values.brokersPerPod: no longer has the type integer'],
   [`${CHART}values.yaml`, 'brokersPerPod: 1', 'brokersPerPod: 2', 'chart values.brokersPerPod: no longer has the default 1'],
+  [`${CHART}values.schema.json`, '"brokersPerPod": {', '$&"enum": [1],', 'chart values.brokersPerPod: now needs one of a list'],
+  [`${CHART}values.schema.json`, '"repository": {', '$&"pattern": "/",', 'chart values.image.repository: now needs the pattern /'],
+  ['package.json', '">=22.16"', '">=24"', 'support for node: now needs the version >=24'],
   ['package.json', '"./nestjs"', '"./nest"', 'package.json: no longer has the entry point ./nestjs'],
 ]
 
@@ -52,6 +56,8 @@ const TYPED_PLANTS: readonly Plant[] = [
   ['packages/ottla/src/index.ts', '  CorruptBatchError,\n', '', 'value CorruptBatchError of ottla: was removed'],
   ['packages/ottla/src/index.ts', 'type Sends,', '', 'type Sends of ottla: was removed'],
   ['packages/client/src/producer/producer-options.ts', 'readonly lingerMs?', 'readonly delayMs?', 'ProducerOptions.lingerMs: was removed'],
+  ['packages/client/src/errors.ts', "= 'RequestTimeoutError'", "= 'Timeout'", 'RequestTimeoutError.name: can no longer be "RequestTimeoutError"'],
+  ['packages/cli/src/commands/bucket-claim.ts', 'clusterId, position: null', 'position: null', '--json of commands/bucket-claim.ts claim: $.clusterId: was removed'],
   ['packages/cli/src/commands/cluster.ts', 'json({ clusterId, ', 'json({ ', '--json of commands/cluster.ts describe: $.clusterId: was removed'],
 ]
 
@@ -103,6 +109,11 @@ describe(`the interfaces of ${release.name}`, () => {
   test("a field that is removed from the gateway's responses is found", () => {
     const changed = JSON.parse(JSON.stringify(gateway).replaceAll('"lockMs"', '"lock"'))
     assert.match(listedBreaks(listed, readListed({ root }, changed)).join('\n'), /\.jobs\[\]\.lockMs: was removed/)
+  })
+
+  test('a parameter that the gateway newly requires is found', () => {
+    const changed = JSON.parse(JSON.stringify(gateway).replaceAll('"name":"waitMs"', '$&,"required":true'))
+    assert.match(listedBreaks(listed, readListed({ root }, changed)).join('\n'), /now needs the parameter waitMs/)
   })
 
   test('each break that is planted in the sources is found', () => {

@@ -12,6 +12,9 @@ interface Item {
   readonly demands?: readonly string[]
 }
 
+/** The demand of an input that has a fixed set of values. Each of these values is an offer. */
+const LISTED_VALUE = 'one of a list'
+
 export type ListedInterfaces = ReadonlyMap<string, Required<Omit<Item, 'name'>>>
 
 /** `gateway` is the gateway's OpenAPI document. */
@@ -88,11 +91,12 @@ function* commandItems({ title, text, rows }: Section): Iterable<Item> {
     const choices = /(?:one of|choices:) ((?:[`"][^`"]+[`"](?:, )?)+)/.exec(description)?.[1]?.match(/[^`", ]+/g) ?? []
     const details = description.match(/(default|environment variable): [`"].*?[`"]|(?<=\()default [^\s;)]+/g) ?? []
     const offers = [...choices.map((choice) => `the value ${choice}`), ...details]
-    if (argument !== undefined) yield { name, offers }
+    const restrictions = choices.length > 0 ? [LISTED_VALUE] : []
+    if (argument !== undefined) yield { name, offers, demands: restrictions }
     if (option === undefined) continue
     const flags = option.match(/(?<=`|, )-[\w.-]+/g)!
     const takes = /[^,] [^-]/.test(option) ? ['a value'] : []
-    const demands = option.includes(' [') ? [] : takes
+    const demands = [...restrictions, ...(option.includes(' [') ? [] : takes)]
     for (const flag of flags) yield { name: `flag ${flag} of ${title}`, offers: [...offers, ...takes], demands }
     if (/\(required[;)]/.test(description)) yield { name, demands: [flags.at(-1)!] }
   }
@@ -113,7 +117,7 @@ function settingItems({ title, rows }: Section): Item[] {
       ...(row['dynamic']?.startsWith('cluster-wide') ? ['cluster-wide updates'] : []),
       ...(row['description']!.includes('**Ignored**') ? [] : ['an effect']),
     ]
-    const demands = valid.startsWith('`') ? ['one of a list'] : (valid.match(/[≥≤] [^,]+|^not empty/g) ?? [])
+    const demands = valid.startsWith('`') ? [LISTED_VALUE] : (valid.match(/[≥≤] [^,]+|^not empty/g) ?? [])
     return { name: `${title.split(' ').at(-2)!.toLowerCase()} setting ${codes(row['setting'])}`, offers, demands }
   })
 }
@@ -161,7 +165,7 @@ interface OpenApi {
 }
 
 interface Operation {
-  readonly parameters: readonly { readonly name: string; readonly schema: Schema }[]
+  readonly parameters: readonly { readonly name: string; readonly required?: boolean; readonly schema: Schema }[]
   readonly requestBody?: Body
   readonly responses: Readonly<Record<string, Body>>
 }
@@ -170,6 +174,10 @@ function* gatewayItems({ paths, components: { schemas: definitions } }: OpenApi)
   for (const [path, operations] of Object.entries(paths)) {
     for (const [method, { parameters, requestBody = {}, responses }] of Object.entries(operations)) {
       const route = `route ${method.toUpperCase()} ${path}`
+      yield {
+        name: route,
+        demands: parameters.flatMap(({ name, required }) => (required ? `the parameter ${name}` : [])),
+      }
       for (const { name, schema } of parameters)
         yield* schemaItems(schema, { name: `${route} parameter ${name}`, definitions, isInput: true })
       for (const [part, { content = {}, headers = {} }] of Object.entries({ request: requestBody, ...responses })) {
@@ -182,8 +190,10 @@ function* gatewayItems({ paths, components: { schemas: definitions } }: OpenApi)
 }
 
 function* manifestItems(checkout: Checkout): Iterable<Item> {
-  const { exports, bin } = JSON.parse(read(checkout, 'package.json'))
+  const { exports, bin, engines, peerDependencies } = JSON.parse(read(checkout, 'package.json'))
   yield { name: 'package.json', offers: Object.keys({ ...exports, ...bin }).map((entry) => `the entry point ${entry}`) }
+  for (const [dependency, range] of Object.entries({ ...engines, ...peerDependencies }))
+    yield { name: `support for ${dependency}`, demands: [`the version ${range}`] }
   for (const [, alert] of read(checkout, 'deploy/monitoring/alerts.yml').matchAll(/- alert: (\w+)/g))
     yield { name: `alert ${alert}` }
   const schema = JSON.parse(read(checkout, 'deploy/helm/ottla/values.schema.json'))
@@ -206,6 +216,7 @@ interface Schema {
   readonly default?: unknown
   readonly minimum?: number
   readonly maximum?: number
+  readonly pattern?: string
   readonly required?: readonly string[]
   readonly properties?: Readonly<Record<string, Schema>>
   readonly additionalProperties?: Schema | boolean
@@ -238,7 +249,7 @@ function* schemaItems(schema: Schema, place: Place): Iterable<Item> {
 }
 
 function valueItem(schema: Schema, { name, isInput }: Place): Item {
-  const { type = [], required = [], minimum, maximum } = schema
+  const { type = [], required = [], minimum, maximum, pattern } = schema
   const types = [type].flat().map((one) => `the type ${one}`)
   const values = (schema.enum ?? ('const' in schema ? [schema.const] : [])).map((value) => `the value ${value}`)
   const fields = required.map((field) => `the required field ${field}`)
@@ -246,5 +257,6 @@ function valueItem(schema: Schema, { name, isInput }: Place): Item {
     return { name, offers: [...values, ...fields], demands: types.map((one) => `a caller that accepts ${one}`) }
   const defaults = 'default' in schema ? [`the default ${schema.default}`] : []
   const bounds = [minimum === undefined ? [] : `≥ ${minimum}`, maximum === undefined ? [] : `≤ ${maximum}`].flat()
-  return { name, offers: [...types, ...values, ...defaults], demands: [...fields, ...bounds] }
+  const forms = [pattern === undefined ? [] : `the pattern ${pattern}`, 'enum' in schema ? LISTED_VALUE : []].flat()
+  return { name, offers: [...types, ...values, ...defaults], demands: [...fields, ...bounds, ...forms] }
 }

@@ -1,5 +1,5 @@
 /** Copies the compiler's types into plain data, so that the types of two versions can be compared. */
-import { SyntaxKind } from 'typescript/unstable/ast'
+import { isPropertyDeclaration, SyntaxKind } from 'typescript/unstable/ast'
 import {
   type Signature as CompilerSignature,
   type Symbol as CompilerSymbol,
@@ -111,7 +111,7 @@ export class ShapeReader {
     for (const member of checker.getPropertiesOfType(type).filter((one) => this.#isPublicMember(one))) {
       // The name of a well-known symbol ends in an id that differs between runs.
       structure.members.set(member.name.replace(/^.*@(\w+)@\d+$/, '[Symbol.$1]'), {
-        shape: isLibrary(member) ? [] : this.shapeOf(checker.getTypeOfSymbol(member)!),
+        shape: isLibrary(member) ? [] : this.shapeOf(this.#typeOfMember(member)),
         isOptional: (member.flags & SymbolFlags.Optional) !== 0,
       })
     }
@@ -122,6 +122,15 @@ export class ShapeReader {
       structure.signatures.push(...signatures.map((signature) => this.#signatureOf(signature)))
     }
     return structure
+  }
+
+  /** Programs compare an error's `name` and `code`, so these keep the literal type that the compiler would widen. */
+  #typeOfMember(member: CompilerSymbol): Type {
+    const { checker } = this.#project
+    const node = ['name', 'code'].includes(member.name) ? member.valueDeclaration?.resolve(this.#project) : undefined
+    const isLiteral =
+      node !== undefined && isPropertyDeclaration(node) && node.initializer?.kind === SyntaxKind.StringLiteral
+    return isLiteral ? checker.getTypeAtLocation(node.initializer!)! : checker.getTypeOfSymbol(member)!
   }
 
   #signatureOf(signature: CompilerSignature): Signature {

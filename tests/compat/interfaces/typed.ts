@@ -53,14 +53,27 @@ export function typedBreaks(released: TypedInterfaces, current: TypedInterfaces)
     const now = current.exports.get(name)
     return now === undefined ? [`${name}: was removed`] : comparison.breaks([shape, now.shape], { name, use })
   })
-  // Code may move, so an output may also be in a function that printed none before.
-  const moved = current.outputs.filter(({ place }) => !released.outputs.some((old) => old.place === place))
-  const ofOutputs = released.outputs.flatMap(({ place, shape }) => {
-    const candidates = [...current.outputs.filter((now) => now.place === place), ...moved]
+  const ofOutputs = released.outputs.flatMap((output) => {
+    const { place, shape } = output
+    const candidates = successorsOf(output, { released: released.outputs, current: current.outputs })
     const results = candidates.map((now) => () => comparison.breaks([shape, now.shape], { name: '$', use: 'parses' }))
     return (fewest(results) ?? ['$: was removed']).map((one) => `--json of ${place}: ${one}`)
   })
   return [...new Set([...ofExports, ...ofOutputs])]
+}
+
+/**
+ * Returns the outputs that may stand for a released one. A function that prints as many as before is compared in
+ * order, so that a similar output cannot hide a removal. Otherwise code may have moved to a function that printed none.
+ */
+function successorsOf(
+  output: Output,
+  { released, current }: Record<'released' | 'current', readonly Output[]>,
+): Output[] {
+  const before = released.filter(({ place }) => place === output.place)
+  const now = current.filter(({ place }) => place === output.place)
+  if (now.length === before.length) return [now[before.indexOf(output)]!]
+  return [...now, ...current.filter(({ place }) => !released.some((old) => old.place === place))]
 }
 
 /** Takes the entry points from the version's own build script, because their sources may move. */
